@@ -221,7 +221,9 @@ function swarmOf(
       table: tableOf(environment, 'provide'),
       holds: async (hashes) => {
         const digests = hashes.map((hash) => hash.subarray(-DIGEST_BYTES))
-        return (await store.has(digests)).map((isStored, i) => isStored || isNameKey(digests[i]!))
+        const isStored = await store.has(digests)
+        const isPublic = await references.mayBePublic(digests)
+        return digests.map((digest, i) => (isStored[i]! && isPublic[i]!) || isNameKey(digest))
       },
       log,
       metrics,

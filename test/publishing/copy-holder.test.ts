@@ -232,7 +232,10 @@ test('end: a withdrawn copy makes way on a full disk', async () => {
   await it.withdraw(old).catch(() => {})
   await it.copy(next)
 
-  const collector = new Collector({ store: it.store, references: it.references }, { intervalMs: HOUR_MS })
+  const collector = new Collector(
+    { store: it.store, references: it.references },
+    { intervalMs: HOUR_MS },
+  )
   onTestFinished(() => collector.stop())
   expect(await collector.freeSpaceNow()).toBeGreaterThanOrEqual(MB)
   expect([await it.ended(), await it.isServed(next)]).toEqual([[], true])

@@ -131,6 +131,10 @@ test('public: an expired pin is private at the next lookup, even after a sleep o
   expect(await arePublic(references, [later[1]!])).toEqual([false])
   time.nowMs -= 2 * HOUR_MS
   expect(await arePublic(references, cids)).toEqual([false, true, false])
+  // Announcements are checked with this, and must survive until a new copy has been counted.
+  expect(await references.mayBePublic(cids.map(digestOf))).toEqual([false, true, false])
+  await references.share([brief])
+  expect(await references.mayBePublic([digestOf(brief)])).toEqual([true])
 })
 
 test('public: a pin is served for as long as it is listed while the clock is in doubt', async () => {

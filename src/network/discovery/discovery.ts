@@ -43,7 +43,7 @@ export interface DiscoveryComponents {
    */
   table: Table
   /**
-   * Checks which of the multihashes are still stored on this node. It is called before each
+   * Checks which of the multihashes this node still serves. It is called before each
    * announcement, and keys whose data is gone are no longer announced.
    * @default all keys are assumed to be stored
    */

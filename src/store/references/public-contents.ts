@@ -95,6 +95,11 @@ export class PublicContents {
     })
   }
 
+  /** Whether the counts include all changes so far. */
+  get isExact(): boolean {
+    return this.#settled === this.#changes && !this.#isIncomplete
+  }
+
   /** Starts the background worker, which updates the counts now and after each change. */
   start(): void {
     this.#isStarted = true

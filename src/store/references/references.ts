@@ -470,6 +470,14 @@ export class References implements Part {
     return this.#public.includes(digests, options)
   }
 
+  /** Checks without waiting whether each chunk is public. In doubt, it counts as public. */
+  async mayBePublic(digests: readonly Digest[]): Promise<boolean[]> {
+    await this.expireDue()
+    const wasExact = this.#public.isExact
+    const isPublic = await this.#public.includes(digests, { waitMs: 0 })
+    return isPublic.map((is) => is || !wasExact)
+  }
+
   /**
    * Checks whether peers outside the cluster may read a CID, after counting all recent changes.
    * Unlike {@link arePublic}, it waits for as long as that takes.
