@@ -182,7 +182,7 @@ test('swarm repair: missing copies are reported, and a holder keeps only what it
   })
 })
 
-test('swarm repair: a withdrawn or expired order ends the repairs, and only --ttl unpins', async () => {
+test('swarm repair: a withdrawn or expired order ends the copies and their repairs', async () => {
   const publisher = await startPublisher()
   const friends = await startFriends(publisher, 3)
   const { cid } = await publish(publisher, ['--replicate', '2', fileOf().path])
@@ -194,17 +194,16 @@ test('swarm repair: a withdrawn or expired order ends the repairs, and only --tt
     fileOf().path,
   ])
   expect(await holdersOf(brief, friends)).toHaveLength(2)
-  const [kept, lost] = (await holdersOf(cid, friends)) as [TestNode, TestNode]
+  const [told, lost] = (await holdersOf(cid, friends)) as [TestNode, TestNode]
   // A stopped node passes the withdrawal on after its next start.
   await publisher.stop()
   await publisher.ok(['pin', 'rm', cid])
   await publisher.start()
   await eventually('the holder knows', async () => {
-    const [stat] = jsonLines((await kept.ok(['stat', '--json', cid])).stdout)
-    return stat!.copiesWanted === undefined
+    return (await told.ok(['pin', 'ls'])).stdout.includes('(withdrawn')
   })
   await Promise.all([publisher.kill(), lost.kill()])
   await sleep(QUIET_MS)
-  expect(await holdersOf(cid, friends)).toEqual([kept])
+  expect(await holdersOf(cid, friends)).toEqual([])
   expect(await holdersOf(brief, friends)).toEqual([])
 })
