@@ -142,7 +142,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     ...vaultReading.parts,
     ...(swarm?.parts ?? []),
     files,
-    ...(swarm ? [pinExpiry({ references, network, log })] : []),
+    ...(swarm ? [pinExpiry({ references, discovery: swarm.discovery, log })] : []),
     orders,
     ...paths.parts,
   ]

@@ -225,7 +225,7 @@ export class Discovery implements Part {
   }
 
   /**
-   * Stops announcing any of the given CIDs that are no longer stored on this node. Call this after
+   * Stops announcing any of the given CIDs that this node no longer serves, for example after
    * garbage collection.
    */
   async forgetFreed(cids: Iterable<CID>): Promise<void> {

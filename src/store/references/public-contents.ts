@@ -28,6 +28,8 @@ export interface PublicContentsInit {
   areRoots(digests: readonly Digest[]): Promise<boolean[]>
   roots(): AsyncIterable<RootDigest>
   exclusive<T>(work: () => Promise<T>): Promise<T>
+  /** Called with the blocks that are about to lose their last public reference. */
+  onReleased(digests: readonly Digest[]): void
   log: Log
 }
 
@@ -85,6 +87,10 @@ export class PublicContents {
       sync: false,
       areRoots: init.areRoots,
       exclusive: init.exclusive,
+      rowsFor: async (released) => {
+        if (released.length > 0) init.onReleased(released)
+        return []
+      },
       onRound: () => this.#notifyWaiting(),
     })
     // The store reports its own errors.

@@ -143,6 +143,7 @@ export class References implements Part {
   readonly #readers = new Readers(() => this.#changes++)
   readonly #newReferences = new Set<string>()
   readonly #onShare = new Set<(cid: CID) => Promise<void>>()
+  readonly #onPrivate = new Set<(digests: readonly Digest[]) => void>()
   readonly #onUnpin = new Set<Parameters<References['onUnpin']>[0]>()
   /** No pin expires before this time, in milliseconds since the epoch. */
   #nextExpiryMs = 0
@@ -175,6 +176,9 @@ export class References implements Part {
     this.#public = new PublicContents(meta, store, {
       areRoots: (digests) => roots.arePublic(digests),
       roots: () => roots.allPublic(),
+      onReleased: (digests) => {
+        for (const listener of this.#onPrivate) listener(digests)
+      },
       exclusive: (work) => this.#changing.run(work),
       log,
     })
@@ -320,12 +324,11 @@ export class References implements Part {
   }
 
   /**
-   * Registers a listener that is awaited whenever a pin has been removed or ended, or has expired. It
-   * must not reject or change any roots.
+   * Registers a listener that is called whenever a pin has been removed or ended, or has expired.
    *
    * @returns a function that removes the listener
    */
-  onUnpin(listener: (cid: CID, isStillPublicRoot: boolean) => Promise<void> | void): () => void {
+  onUnpin(listener: (cid: CID) => void): () => void {
     this.#onUnpin.add(listener)
     return () => void this.#onUnpin.delete(listener)
   }
@@ -376,8 +379,7 @@ export class References implements Part {
     // It may have been hidden as overdue.
     if (!isRemoval) this.#expiryTried = undefined
     if (!isRemoval) return
-    const [isPublic = false] = await this.#roots.arePublic([digestOf(cid)])
-    for (const listener of this.#onUnpin) await listener(cid, isPublic)
+    for (const listener of this.#onUnpin) listener(cid)
   }
 
   /** Lists the unexpired pins, sorted by the string form of their CIDs. */
@@ -468,6 +470,16 @@ export class References implements Part {
   ): Promise<boolean[]> {
     await this.expireDue()
     return this.#public.includes(digests, options)
+  }
+
+  /**
+   * Registers a listener for the blocks that stop being public. That takes effect shortly afterwards.
+   *
+   * @returns a function that removes the listener
+   */
+  onPrivate(listener: (digests: readonly Digest[]) => void): () => void {
+    this.#onPrivate.add(listener)
+    return () => void this.#onPrivate.delete(listener)
   }
 
   /** Checks without waiting whether each chunk is public. In doubt, it counts as public. */
