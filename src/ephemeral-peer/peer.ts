@@ -254,7 +254,7 @@ export class TemporaryPeer {
 
   /** Finds the newest order of a name. See `NameResolver.resolve`. */
   resolveName(name: PublicationName, options: ResolveNameOptions): Promise<NameResolution> {
-    return this.#resolver.resolve(name, options)
+    return this.#resolver.resolve(name, { ...options, isConnecting: true })
   }
 
   /**

@@ -61,6 +61,7 @@ test('names: followers of 20 updates receive little more than the folder, and se
   await publisher.stop()
   // It has missed the last updates, and gets them from the other followers.
   await late.start()
+  await late.ok(['swarm', 'connect', steady.addrs[0]!])
   await isCurrent(late)
 
   // After these restarts on new ports, the stale follower and the others can't find each other.

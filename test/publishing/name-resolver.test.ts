@@ -126,6 +126,17 @@ test('names: a silent publisher delays the result only briefly, and is reported'
   expect(found).toMatchObject({ order: { sequence: 1 }, publisher: 'unreachable' })
 })
 
+test('names: a peer that is still connecting does not stop at the first stale response', async () => {
+  const { reader, publisher, name, order, peer, resolver } = await setUp()
+  const stale = await peer(() => order(1))
+  const current = await peer(() => order(2), publisher)
+  const search = resolver.resolve(name, { peers: [stale], isConnecting: true, timeoutMs: NEVER_MS })
+  // Once a later search has ended, the first one has heard from everyone it knows.
+  await resolver.resolve(name, { peers: [stale], timeoutMs: NEVER_MS })
+  await reader.host.introduce(current.peerId, current.addrs)
+  expect(await search).toMatchObject({ order: { sequence: 2 }, publisher: 'current' })
+})
+
 test('names: a search without any response ends at its timeout, or when it is cancelled', async () => {
   const { name, peer, resolver } = await setUp()
   const peers = [await peer(silence)]

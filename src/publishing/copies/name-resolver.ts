@@ -41,6 +41,11 @@ export interface ResolveNameOptions extends AbortOptions {
   /** A verified order that the caller has seen elsewhere. The result is never older either. */
   remembered?: CopyOrder | undefined
   /**
+   * Set if this peer has just started, so that its bootstrap peers and mDNS may still bring new
+   * connections. Unless the publisher confirms an order, the search then waits for them briefly.
+   */
+  isConnecting?: boolean
+  /**
    * Time after which the search ends with what it has found, in milliseconds.
    * @default 15_000
    */
@@ -123,7 +128,7 @@ export class NameResolver implements Part {
   async #collect(
     name: PublicationName,
     earlier: CopyOrder | undefined,
-    { peers = [], timeoutMs = TIMEOUT_MS, signal: outer }: ResolveNameOptions,
+    { peers = [], isConnecting, timeoutMs = TIMEOUT_MS, signal: outer }: ResolveNameOptions,
   ): Promise<Map<string, CopyOrder | undefined>> {
     const { host, discovery } = this.#components
     const deadline = new Deadline(timeoutMs, { signal: outer })
@@ -139,12 +144,15 @@ export class NameResolver implements Part {
         .catch(() => {})
         .then(() => --running === 0 && deadline.expire())
     }
+    const connecting = isConnecting ? new Deadline(this.#waits.afterOthersMs) : undefined
+    if (connecting) run(() => new Promise((resolve) => connecting.onExpired(() => resolve())))
     const onOrder = () => {
       firstOrderAtMs ??= performance.now()
       const newest = newestOf([earlier, ...replies.values()])
       const { afterPublisherMs, afterOthersMs } = this.#waits
       const isConfirmed = isAsNewAs(replies.get(name.publisher), newest)
       const endMs = firstOrderAtMs + (isConfirmed ? afterPublisherMs : afterOthersMs)
+      if (isConfirmed) connecting?.expire()
       lastWait?.clear()
       lastWait = new Deadline(Math.max(0, endMs - performance.now()))
       lastWait.onExpired(() => deadline.expire())
@@ -184,6 +192,7 @@ export class NameResolver implements Part {
     })
     await new Promise((resolve) => deadline.onExpired(resolve))
     stopListening()
+    connecting?.clear()
     lastWait?.clear()
     deadline.clear()
     outer?.throwIfAborted()
