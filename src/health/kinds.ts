@@ -944,7 +944,7 @@ const KINDS = {
     serviceId: 'files',
     action: 'review',
     message: ({ count, label, version, reason }) =>
-      `could not take version ${version} of the name ${JSON.stringify(label)}: ${reason}${count > 1 ? `. ${count} names are out of date in total` : ''}`,
+      `could not take version ${version} of the name ${label}: ${reason}${count > 1 ? `. ${count} names are out of date in total` : ''}`,
     hint: () =>
       'the node keeps the previous version and tries again. If it is too large, pin the ticket again with a higher --max-size, or raise exchange.quota. To list the names, run: dps-node pin ls',
   }),

@@ -310,7 +310,7 @@ export class CopyKeeper implements Part {
         () => signal.throwIfAborted(),
       )
     await Promise.all(
-      friends.filter((id) => host.isConnected(id) && !record.holders.has(id)).map(update),
+      friends.filter((id) => host.isConnected(id) && !record.holders.get(id)).map(update),
     )
   }
 

@@ -15,6 +15,7 @@ import {
   DpsError,
   delay,
   HOUR_MS,
+  isNameLabel,
   Limit,
   MINUTE_MS,
   PacedWorker,
@@ -451,7 +452,8 @@ export class KeptNames {
     const failed = this.#kept().filter((record) => this.#wants(record) && this.#failureOf(record))
     const [first] = failed
     if (first === undefined) return []
-    const { label, version } = statusOf(first.order)
+    const { label: untrusted, version } = statusOf(first.order)
+    const label = isNameLabel(untrusted) ? untrusted : 'with an invalid label'
     const { message: reason } = this.#failureOf(first)!.error
     return [{ code: 'name-not-updated', count: failed.length, label, version, reason }]
   }
@@ -480,7 +482,14 @@ export class KeptNames {
     const record = book.name(order)
     const holders = [...(book.versions(order)[0]?.holders.keys() ?? [])]
     if (record !== undefined && holders.length > 0) record.friends = holders
-    await book.put(order)
+    const isMove = order.copies > 0 && record?.order.cid.equals(order.cid) === false
+    // The friends count as unproven holders, so that no other peer gets a copy in their place.
+    const unproven = {
+      holders: new Map<string, number>(record?.friends?.map((peerId) => [peerId, 0] as const)),
+      madeCopies: undefined,
+      provenCopies: undefined,
+    }
+    await book.put(order, isMove ? unproven : {})
     return book.name(order)!
   }
 
