@@ -2,7 +2,7 @@
 /** First copies, damaged copies, renewal, and what a restored publisher learns from its holders. */
 import type { CID } from 'multiformats/cid'
 import { describe, expect, test, vi } from 'vitest'
-import { DAY_MS } from '../../src/base/index.js'
+import { DAY_MS, delay } from '../../src/base/index.js'
 import { cidOf, digestOf, fileChunks, sha256 } from '../../src/content/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
@@ -18,7 +18,7 @@ import { COPIES_PROTOCOL } from '../../src/publishing/copies/survey.js'
 import { storedBlocks } from '../../src/publishing/stored-blocks.js'
 import { startHost } from '../network/host-support.js'
 import { collect } from '../support/files.js'
-import { cleanUp, eventually } from '../support/temp.js'
+import { cleanUp, eventually, NEVER_MS } from '../support/temp.js'
 import { type KeeperPeer, KeeperSwarm } from './keeper-support.js'
 
 /** A grace period with which the rounds follow each other closely. */
@@ -102,6 +102,16 @@ test('an offline holder is dialled once for all publications', async () => {
   for (const cid of cids)
     expect(await again(publisher, cid, 1)).toMatchObject([{ code: 'UNAVAILABLE' }])
   expect(opened.mock.calls.length).toBeLessThan(4)
+})
+
+test('a lookup in the DHT that times out is not repeated for each publication', async () => {
+  const { publisher } = await friends(1)
+  const lookup = vi.spyOn(publisher.discovery, 'findProviders')
+  lookup.mockImplementation(async function* (_, options) {
+    yield* await delay(NEVER_MS, options).then(() => [])
+  })
+  for (let i = 0; i < 3; i++) await publisher.publish(1)
+  expect(lookup).toHaveBeenCalledTimes(1)
 })
 
 test('a holder does not confirm a copy with a quarantined chunk, and heals it', async () => {

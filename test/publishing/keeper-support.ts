@@ -80,7 +80,7 @@ export class KeeperSwarm {
       await keeper.start()
     }
     const peer = {
-      ...{ peerId, host, addr, store, references, files, allow, sign },
+      ...{ peerId, host, discovery, addr, store, references, files, allow, sign },
       keeper: undefined as unknown as CopyKeeper,
       rows: new Map<string, Uint8Array>(),
       quarantined: 0,

@@ -71,6 +71,8 @@ const FIRST_RETRY_MIN_MS = 10_000
 const FIRST_RETRY_MAX_MS = 10 * MINUTE_MS
 /** Bounds a contest between two running nodes that have the same key. */
 const REASSERTIONS_MAX = 3
+/** A silent peer delays every lookup in the DHT, so surveys make none for this long after a timeout. */
+const SLOW_DHT_PAUSE_MS = MINUTE_MS
 const TICKET_HOLDERS_MAX = 3
 /** How long a person waits for the holders to confirm a withdrawal. */
 const WITHDRAWAL_WAIT_MS = 5_000
@@ -165,6 +167,8 @@ export class CopyKeeper implements Part {
   readonly #failures = new LRUCache<string, number>({ max: FAILED_PEERS_MAX })
   /** Monotonic time of the first survey of the stored orders. */
   #startMs = 0
+  /** Monotonic time before which surveys don't search the DHT. */
+  #nextLookupMs = 0
   /** When the connected peers are next asked for first copies, and the pause before that. */
   #sweep = { dueMs: 0, pauseMs: 0 }
   #unsubscribe: (() => void) | undefined
@@ -712,7 +716,9 @@ export class CopyKeeper implements Part {
     survey.firstCopies = this.#progressOf(record).isIssuing ? 0 : this.#firstCopies(record)
     await survey.checkKnown(arrived)
     if (searches && provenCopies(this.#factsOf(record, survey, 0)) < survey.order.copies)
-      await survey.search()
+      await survey.search({ usesDht: performance.now() >= this.#nextLookupMs })
+    if (survey.isDhtSlow)
+      this.#nextLookupMs = performance.now() + Math.min(SLOW_DHT_PAUSE_MS, this.#graceMs / 2)
     if (survey.order.publisher === this.#components.peerId) await this.#recovery.learn(survey.order)
     else await this.#holder.adopt(survey.order)
     await this.#note(record, survey)

@@ -69,6 +69,8 @@ export class CopySurvey {
   order: CopyOrder
   /** The number of copies that have never been made, which each check passes on. */
   firstCopies = 0
+  /** Whether the search for providers has timed out. */
+  isDhtSlow = false
   /** The peers that {@link showOrder} has reached, and that still serve the content. */
   readonly serving = new Set<string>()
   readonly #components: SurveyComponents
@@ -117,13 +119,17 @@ export class CopySurvey {
       throw new DpsError('UNIMPLEMENTED', 'the peer knows no orders')
   }
 
-  /** Also checks the nearest connected peers, and those that announce the content. */
-  async search(): Promise<void> {
+  /**
+   * Also checks the nearest connected peers, and those that announce the content.
+   *
+   * @param options.usesDht whether to look for the latter
+   */
+  async search({ usesDht = true } = {}): Promise<void> {
     const nearest = this.nearest()
     if (nearest.length === 0) return
     await Promise.all([
       this.#checkNew(nearest),
-      this.#providers().then((providers) => this.#checkNew(providers)),
+      usesDht && this.#providers().then((providers) => this.#checkNew(providers)),
     ])
   }
 
@@ -222,6 +228,7 @@ export class CopySurvey {
     } catch {
       // The connected peers and the providers found so far will do.
     } finally {
+      this.isDhtSlow = signal.aborted
       deadline.clear()
     }
     return found
