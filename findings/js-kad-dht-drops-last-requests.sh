@@ -6,7 +6,7 @@
 # Behaviour: if the client closes before the handler starts, which waits for a write to the peer store, the server
 #            handles only the first request, and closes without an error. With a fast peer store, it gets all.
 # Seen:      left-open=all closed=some
-# For us:    a client closes only after a response, and src/network/workarounds/kad-interop.ts makes our server read on.
+# For us:    a client closes only after a response, and src/network/host/kad-interop.ts makes our server read on.
 #
 # Needs npm and Node.js. Exits with 1 if the behaviour has changed.
 set -euo pipefail

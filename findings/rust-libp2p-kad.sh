@@ -6,7 +6,7 @@
 #            and discards a response above 16 KiB, so its lookup finds nothing. js-libp2p never adds a Rust server
 #            to its routing table if that has no ping protocol, or if it signs its peer record.
 # Seen:      table: plain=1 no-ping=0 signed=0; answers: PING=0 FIND_NODE=1 of-40-streams=32; providers: 12-KB=1 20-KB=0
-# For us:    src/network/discovery/kad.ts, src/network/workarounds/{kad-interop,identify}.ts and src/network/host/dht.ts.
+# For us:    src/network/discovery/kad.ts, src/network/workarounds/identify.ts and src/network/host/{dht,kad-interop}.ts.
 #
 # Needs cargo, npm and Node.js. Exits with 1 if the behaviour has changed.
 set -euo pipefail

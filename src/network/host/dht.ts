@@ -2,7 +2,7 @@
 import { isPeerId, type PeerInfo } from '@libp2p/interface'
 import { type KadDHT, kadDHT } from '@libp2p/kad-dht'
 import { DpsError } from '../../base/index.js'
-import { interoperable } from '../workarounds/kad-interop.js'
+import { interoperable } from './kad-interop.js'
 import { limitMessages } from './message-limit.js'
 import { withMembers } from './proxy.js'
 import { PROVIDER_VALIDITY_MS } from './store.js'

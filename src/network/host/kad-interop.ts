@@ -5,7 +5,7 @@
 import type { Connection, DialTarget, Stream, StreamHandler } from '@libp2p/interface'
 import type { KadDHTComponents } from '@libp2p/kad-dht'
 import { type AbortOptions, Limit, raceSignal } from '../../base/index.js'
-import { withMembers } from '../host/proxy.js'
+import { withMembers } from './proxy.js'
 
 /**
  * Maximum number of DHT streams that are open on one connection. rust-libp2p drops those beyond 32.
