@@ -37,7 +37,6 @@ export {
   type DiskInfo,
   Disks,
   goneMeanwhile,
-  type PinStoreInfo,
   type RetireOptions,
   type RetireProgress,
 } from './multi-disk/disks.js'
