@@ -219,6 +219,11 @@ export class JoinedChunkStore implements ChunkStore {
     if (this.#runs.get(groupOf(member))?.member === member) this.#runs.delete(groupOf(member))
   }
 
+  /** The chunks on such a disk are not kept in memory, because no other disk could take them. */
+  get #hasOneOwnDisk(): boolean {
+    return this.#own.length === 1 && !this.hasSeveral
+  }
+
   get #own(): Member[] {
     return this.#members.filter(({ ofPins }) => ofPins === undefined)
   }
@@ -271,8 +276,7 @@ export class JoinedChunkStore implements ChunkStore {
     const isForPins = groups.includes('pins')
     const own = this.#own
     if (own.length === 0) throw noDisk()
-    if (!isForPins && own.length === 1 && !this.hasSeveral)
-      return own[0]!.store.put(chunks, options)
+    if (!isForPins && this.#hasOneOwnDisk) return own[0]!.store.put(chunks, options)
     options.signal?.throwIfAborted()
     const digests = chunks.map(({ digest }) => digest)
     // Protect the chunks before the first lookup, as the interface requires.
@@ -439,8 +443,7 @@ export class JoinedChunkStore implements ChunkStore {
     try {
       await ask(member, (store) => store.barrier(options))
     } catch (error) {
-      // The chunks on the node's only disk are not kept in memory.
-      if (!isOfDisk(error) || (!member.ofPins && !this.hasSeveral)) throw error
+      if (!isOfDisk(error) || (!member.ofPins && this.#hasOneOwnDisk)) throw error
       if (waiting.length === 0 && this.#own.length > 1) return
       const [other] = this.#members.filter(
         (each) => each !== member && groupOf(each) === groupOf(member) && canTake(each),
