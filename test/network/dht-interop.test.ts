@@ -150,6 +150,21 @@ test('dht interop: all requests of a client that closes its side at once are han
   expect(response.includes(Buffer.from(libp2p.peerId.toMultihash().bytes))).toBe(true)
 })
 
+test('dht interop: a stream that the client has finished is closed, not reset', async () => {
+  const { libp2p } = await rustLike({ isServer: false })
+  const { addr } = await startHost()
+  const stream = await libp2p.dialProtocol(multiaddr(addr), KAD)
+  const closed = new Promise<Error | undefined>((resolve) =>
+    stream.addEventListener('close', ({ error }) => resolve(error)),
+  )
+  const messages = lpStream(stream)
+  const key = cidsOf(1)[0]!.multihash.bytes
+  await messages.write(Uint8Array.of(0x08, GET_PROVIDERS, ...message([2, key])))
+  await messages.read()
+  await stream.close()
+  expect(await closed).toBeUndefined()
+})
+
 test('dht interop: a response with 40 peers that have many addresses is below 16 KiB', async () => {
   const { libp2p } = await rustLike({ isServer: false })
   const { host, addr } = await startHost()
