@@ -34,6 +34,11 @@ const ENTRIES_MAX = 200_000
 const CHUNKS_MAX = 1_000_000
 /** Maximum number of replaced files that are kept open, because other files may need their chunks. */
 const HELD_FILES_MAX = 64
+/**
+ * Maximum number of chunkings for which all files are read. A publisher could otherwise cause one
+ * such pass for each of its files, by giving each another chunk size.
+ */
+const CHUNKINGS_MAX = 3
 const READ_BYTES = 1024 * 1024
 
 interface OldFile {
@@ -69,6 +74,7 @@ export class ReusableChunks {
   readonly #bySize = new Map<number, OldFile[]>()
   /** The indexes that several downloads share, by the files and the chunking that they cover. */
   readonly #indexes = new Map<string, Promise<OldChunks>>()
+  readonly #chunkings = new Set<string>()
   readonly #held: number[] = []
   readonly #signal: AbortSignal
   /** How many more bytes the replaced files may occupy on the disk. */
@@ -169,13 +175,15 @@ export class ReusableChunks {
     const own = await this.#index(previous ? [previous] : [], chunking)
     const found = chunks.filter(({ digest }) => own.has(digestKey(digest)))
     if (2 * found.length >= chunks.length) return [own]
+    const key = JSON.stringify(chunking)
+    if (this.#chunkings.size < CHUNKINGS_MAX) this.#chunkings.add(key)
+    if (!this.#chunkings.has(key)) return [own]
     const large = () => [...this.#byPath.values()].filter((f) => f.sizeBytes >= MIN_CHUNK_BYTES)
-    return [own, await this.#shared(chunking, large, chunking)]
+    return [own, await this.#shared(key, large, chunking)]
   }
 
-  /** Returns the index for `what`, and builds it on first use. */
-  #shared(what: unknown, files: () => OldFile[], chunking: Chunking): Promise<OldChunks> {
-    const key = JSON.stringify(what)
+  /** Returns the index for `key`, and builds it on first use. */
+  #shared(key: string, files: () => OldFile[], chunking: Chunking): Promise<OldChunks> {
     const index = this.#indexes.get(key) ?? this.#index(files(), chunking)
     this.#indexes.set(key, index)
     return index
