@@ -43,6 +43,7 @@ import {
   openRoot,
   SlabPool,
   treeBlocks,
+  walkFolder,
 } from '../content/index.js'
 import {
   type CopyResult,
@@ -362,6 +363,8 @@ export class FilesService {
   /**
    * Returns information about a file or folder, and searches for copies on peers for up to a
    * second. Fetches any manifests that are missing locally.
+   *
+   * @throws RESOURCE_EXHAUSTED if `maxEntries` is given, and a folder has more entries below it
    */
   stat(cid: CID, options: FetchOptions = {}): Promise<StatResult> {
     return this.#withSession(cid, options, (session) => this.#stat(cid, session, options))
@@ -609,6 +612,8 @@ export class FilesService {
     // Duplicate chunks were counted only once, so report the full size if the content is complete.
     const here = (sizeBytes: number) => (local.complete ? sizeBytes : local.bytes)
     if (root.kind === 'directory') {
+      const { maxEntries } = options
+      if (maxEntries) for await (const _ of walkFolder(cid, load, { ...abort, maxEntries }));
       const { kind, sizeBytes, entries } = root
       const file = { chunks: 0, chunkSizeBytes: 0, sha256: '', chunking: '' as const }
       return { ...known, ...file, kind, sizeBytes, entries, localBytes: here(sizeBytes) }

@@ -5,6 +5,7 @@ import {
   linkSync,
   lstatSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   readlinkSync,
   rmSync,
@@ -14,12 +15,15 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
-import { formatCid } from '../../src/content/index.js'
+import { DpsError } from '../../src/base/index.js'
+import { formatTicket } from '../../src/cli/api/ticket-codec.js'
+import { ReusableChunks } from '../../src/cli/local/reusable-chunks.js'
+import { formatCid, MIN_CHUNK_BYTES, sha256 } from '../../src/content/index.js'
 import type { ContentFiles } from '../../src/gateway/services.js'
 import type { PublishOptions } from '../../src/ingest/index.js'
 import { LocalWriter, mayKeep } from '../../src/localfs/index.js'
 import { at, collect, summaryOf, world } from '../support/files.js'
-import { fakeNode, jsonLines, tempDir } from './support.js'
+import { fakeNode, jsonLines, PUBLISHER, tempDir } from './support.js'
 
 const KIB = 1024
 
@@ -27,11 +31,15 @@ async function setUp(options: PublishOptions = {}) {
   const { files: real } = await world()
   /** The CIDs of the files whose bytes the node was asked for. */
   const downloads: string[] = []
+  /** The publisher in a ticket. Its hooks throw to simulate a failure. */
+  const sender = { onRead() {}, onDial() {} }
   const files: Partial<ContentFiles> = {
     fetch: (...args) => real.fetch(...args),
     list: (...args) => real.list(...args),
     chunks: (...args) => real.chunks(...args),
+    stat: (...args) => real.stat(...args),
     open(cid, ...args) {
+      sender.onRead()
       downloads.push(formatCid(cid))
       return real.open(cid, ...args)
     },
@@ -40,7 +48,10 @@ async function setUp(options: PublishOptions = {}) {
       return real.readSmall(cid, ...args)
     },
   }
-  const { cli } = await fakeNode({ files })
+  const { cli } = await fakeNode({
+    files,
+    node: { swarmIntroduce: async () => sender.onDial() },
+  })
   const cwd = await tempDir()
   const write = (entries: Record<string, string | Uint8Array>) => {
     for (const [name, content] of Object.entries(entries)) {
@@ -48,18 +59,24 @@ async function setUp(options: PublishOptions = {}) {
       writeFileSync(join(cwd, name), content)
     }
   }
-  /** Publishes `from`, and gets it into `to`. */
-  const update = async (...flags: string[]) => {
-    const publish = { ...options, recursive: true, forceRead: true }
-    const { root } = summaryOf(await collect(real.publishPaths(at(join(cwd, 'from')), publish)))
+  const publish = async () => {
+    const flags = { ...options, recursive: true, forceRead: true }
+    const { root } = summaryOf(await collect(real.publishPaths(at(join(cwd, 'from')), flags)))
     downloads.length = 0
-    return cli(['get', root, '-o', 'to', '--force', ...flags], { cwd })
+    return root
+  }
+  /** Publishes `from`, and gets it into `to`. */
+  const update = async (...flags: string[]) =>
+    cli(['get', await publish(), '-o', 'to', '--force', ...flags], { cwd })
+  const updateByTicket = async (...flags: string[]) => {
+    const ticket = formatTicket({ cid: await publish(), name: 'to', publisher: PUBLISHER })
+    return cli(['get', ticket, '--force', ...flags], { cwd })
   }
   const identity = (name: string) => {
     const { ino, mtimeNs, ctimeNs } = lstatSync(join(cwd, 'to', name), { bigint: true })
     return { name, ino, mtimeNs, ctimeNs }
   }
-  return { cwd, write, update, identity, downloads }
+  return { cwd, write, update, updateByTicket, identity, downloads, sender }
 }
 
 test.each<[string, PublishOptions, number]>([
@@ -164,4 +181,53 @@ test("get --force: a kept file gets the drive's attributes, unless it has other 
   linkSync(path, join(root, 'backup'))
   expect(mayKeep(lstatSync(path), 4, attributes)).toBe(true)
   expect(mayKeep(lstatSync(path), 4, { ...attributes, mode: 0o666 })).toBe(false)
+})
+
+test('get --force: a ticket with too many entries is refused before any of them is written', async () => {
+  const { cwd, write, updateByTicket } = await setUp()
+  write({ 'to/mine': 'mine', 'from/a/1': '', 'from/b/1': '', 'from/c/1': '' })
+  expect((await updateByTicket('--max-entries', '5')).stderr).toContain('more than 5 entries')
+  expect(readdirSync(join(cwd, 'to'))).toEqual(['mine'])
+})
+
+test("get --force: waits for a ticket's sender that has become unreachable, and only then", async () => {
+  const { cwd, write, updateByTicket, sender } = await setUp()
+  const large = randomBytes(600 * KIB)
+  write({ 'to/large': 'old', 'from/large': large })
+  const fail = () => {
+    throw new DpsError('NOT_FOUND', 'no peer has it')
+  }
+  sender.onRead = fail
+  expect((await updateByTicket()).stderr).toMatch(/^note: skipped large/)
+
+  let dialsToFail = 2
+  sender.onRead = () => {
+    if (dialsToFail === 0) return
+    sender.onDial = () => {
+      if (dialsToFail === 0) return
+      dialsToFail--
+      fail()
+    }
+    fail()
+  }
+  const { code, stderr } = await updateByTicket()
+  expect([code, stderr]).toEqual([0, expect.stringContaining('waiting up to 5 minutes')])
+  expect(readFileSync(join(cwd, 'to/large')).equals(large)).toBe(true)
+})
+
+test('get --force: a publisher cannot make it read the whole folder once for each file', async () => {
+  const folder = await tempDir()
+  const bytes = randomBytes(3 * MIN_CHUNK_BYTES)
+  writeFileSync(join(folder, 'old'), bytes)
+  const reusable = await ReusableChunks.of(folder, new AbortController().signal)
+  const found: number[] = []
+  for (const extra of [1, 2, 3, 4, 1]) {
+    const sizeBytes = MIN_CHUNK_BYTES + extra
+    const listed = async function* () {
+      for (const at of [0, sizeBytes])
+        yield { digest: sha256(bytes.subarray(at, at + sizeBytes)), sizeBytes }
+    }
+    found.push((await reusable.find(listed(), join(folder, 'new'))).length)
+  }
+  expect(found).toEqual([2, 2, 2, 0, 2])
 })

@@ -24,6 +24,8 @@ export class RetryingNode {
    * lost. Retried writes send this position so that they never overwrite a later change.
    */
   since: LogPosition | undefined
+  /** Is asked about each error that isn't a lost connection, and may wait before it responds. */
+  mayRepeat: ((error: unknown) => Promise<boolean>) | undefined
 
   constructor(context: CommandContext, client: ApiClient) {
     this.#context = context
@@ -95,6 +97,7 @@ export class RetryingNode {
   }
 
   async #recover(error: unknown, isRepeated: boolean): Promise<void> {
+    if (!isInterruption(error) && (await this.mayRepeat?.(error))) return
     const { code } = toDpsError(error)
     // A node that has just restarted has no quorum and no peers yet. A local node also has a new
     // token.

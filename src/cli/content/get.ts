@@ -216,12 +216,16 @@ async function updateWithNode(
   const { signal, settings } = context
   const { timeoutMs, maxEntries } = settings.get
   context.progress.waiting(lookingFor(target.cid))
+  const { senderOutageWaiter } = await import('../api/sender-outage.js')
+  const awaitsSender = senderOutageWaiter(context, target)
+  // A few manifests can describe a huge folder, so its entries are counted before any is written.
   const { cid, kind, sizeBytes } = await node.call(({ content }) =>
-    content.stat({ cid: target.ref, timeoutMs }, { signal, timeoutMs: STAT_MS_MAX }),
+    content.stat({ cid: target.ref, timeoutMs, maxEntries }, { signal, timeoutMs: STAT_MS_MAX }),
   )
   const path = await placeOf(kind)
   await refuseOverwrite(path, true, kind)
   context.progress.start('fetching')
+  node.mayRepeat = async (error) => isMissing(error) && (await awaitsSender(error))
   const from = byCid(context, node)
   const init = { sizeBytes, path, force: true, nameId, reusesChunks: true }
   let written: WrittenFolder = { sizeBytes, leftOut: [] }

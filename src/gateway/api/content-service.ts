@@ -138,10 +138,11 @@ export function contentService(
     },
     stat: {
       verb: 'read',
-      async run({ cid, timeoutMs }, call) {
+      async run({ cid, timeoutMs, maxEntries }, call) {
         const options = { ...timeoutFromWire(timeoutMs), ...call.options }
         const { target, root } = await targetOf({ files, namespace }, cid, options)
-        const stat = await files.stat(target, { ...options, root })
+        const limits = maxEntries > 0 && { maxEntries }
+        const stat = await files.stat(target, { ...options, ...limits, root })
         if (await copies.isOnProtectedDisks(target, call.options)) stat.localBytes = stat.sizeBytes
         const policy = await pins.policyOf(target, call.options)
         if (policy === undefined) return stat
