@@ -282,7 +282,6 @@ function copyKeeperOf(
     damageVersion: () => `${disks.quarantinedCount} ${disks.version}`,
     complete: (cid, options) => files().complete(cid, options),
     keepFrom: (peer, cid, pin, signal) => files().keepFrom(peer, cid, pin, { signal }),
-    unpin: (cid) => files().pinRemove(cid),
     pinAdd: (cid, pin, signal) => {
       // The CID in an order is no more secret than the one in a ticket.
       swarm?.network.noteTicket(cid)

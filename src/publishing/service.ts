@@ -394,7 +394,7 @@ export class FilesService {
     call: CallOptions = {},
   ): AsyncIterable<FetchEvent> {
     const { name = '', ttlMs = 0, sizeBytesMax = Infinity, approve: check, ...rest } = pin
-    const { claim, guard, ...options } = rest
+    const { claim, isRestored, guard, ...options } = rest
     const { privacy } = this.#components
     const { from } = options
     // A peer that offers the content may show that it has its own copy of a private file.
@@ -403,7 +403,7 @@ export class FilesService {
       await privacy?.check(cid, { sources: peers, from, by: claim?.by, signal })
       await check?.(peers, signal)
     }
-    const fetchPin = { name, ttlMs, claim, sizeBytesMax, guard, approve }
+    const fetchPin = { name, ttlMs, claim, isRestored, sizeBytesMax, guard, approve }
     yield* this.#fetcher.fetch(cid, { ...options, ...call, pin: fetchPin })
   }
 

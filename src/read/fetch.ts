@@ -82,6 +82,8 @@ export interface FetchPin {
   ttlMs?: number
   /** Who wants the pin, if it is not the owner. See `PinOptions.claim`. */
   claim?: PinClaim | undefined
+  /** See `PinOptions.isRestored`. */
+  isRestored?: boolean | undefined
   /** The fetch fails with RESOURCE_EXHAUSTED, before any chunk is stored, if the content is larger. */
   sizeBytesMax?: number
   guard?: FetchGuard | undefined

@@ -4,17 +4,19 @@ import type { CID } from 'multiformats/cid'
 import { describe, expect, test, vi } from 'vitest'
 import { DAY_MS, delay } from '../../src/base/index.js'
 import { cidOf, digestOf, fileChunks, sha256 } from '../../src/content/index.js'
+import { newChallenge } from '../../src/healing/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
 import {
   decodeListReply,
+  encodeCheck,
   encodeListRequest,
   LIST_ORDERS,
   signOrder,
 } from '../../src/publishing/copies/codec.js'
 import { ORDER_MS } from '../../src/publishing/copies/holder.js'
 import { keyOf } from '../../src/publishing/copies/order-book.js'
-import { COPIES_PROTOCOL } from '../../src/publishing/copies/survey.js'
+import { COPIES_PROTOCOL, METHOD } from '../../src/publishing/copies/survey.js'
 import { storedBlocks } from '../../src/publishing/stored-blocks.js'
 import { startHost } from '../network/host-support.js'
 import { collect } from '../support/files.js'
@@ -43,6 +45,15 @@ const untilHealthy = (peer: KeeperPeer) =>
   eventually('no shortage', () => peer.keeper.facts().length === 0)
 const again = (peer: KeeperPeer, cid: CID, copies: number, sizeBytes = 1_000) =>
   peer.keeper.issue({ cid, copies, sizeBytes, ttlMs: 0 })
+
+/** Shows a peer the order that another one has stored. */
+async function show(from: KeeperPeer, to: KeeperPeer, cid: CID) {
+  const init = { protocol: COPIES_PROTOCOL, maxBodyBytes: 0 }
+  const calls = new CallClient({ streams: from.host, log }, init)
+  cleanUp(() => calls.stop())
+  const payload = encodeCheck(from.orderOf(cid)!, newChallenge([]))
+  await calls.call(to.peerId, METHOD.checkCopy, { payload }).catch(() => {})
+}
 
 describe('first copies', () => {
   test('the shortage is reported at once and after a restart, until a willing peer connects', async () => {
@@ -227,10 +238,48 @@ describe('a restored publisher', () => {
     await stale.restart(staleRows)
     await publisher.restart(new Map())
     await eventually('a renewal', () => stale.orderOf(cid)!.sequence > sequence)
+    await untilPinned(publisher, cid)
     await holder.restart()
     await publisher.restart()
     await eventually('the withdrawal', () => stale.orderOf(cid)!.isEnded)
     expect(await holder.pins(cid)).toBe(false)
+    await eventually(
+      'what it has fetched back is unpinned',
+      async () => !(await publisher.pins(cid)),
+    )
+  })
+
+  test.each([
+    ['before a restart', 0],
+    ['although the clock was ahead', DAY_MS],
+  ])('keeps what was published again %s, and what a name needs', async (_, aheadMs) => {
+    const { swarm, publisher, holder } = await friends(1)
+    const [republished, named] = [await publisher.publish(1), await publisher.publish(1)]
+    const backup = new Map(publisher.rows)
+    swarm.aheadMs = aheadMs
+    for (const cid of [republished, named]) {
+      // The pins stay as they are in the backup.
+      await publisher.keeper.withdraw(cid)
+      await eventually('the end', async () => !(await holder.pins(cid)))
+    }
+    await holder.keeper.stop()
+    swarm.aheadMs = 1_000
+    await publisher.restart(backup)
+    const startedAt = Date.now()
+    await eventually('a later time', () => Date.now() > startedAt + 1)
+    const claim = { by: `${publisher.peerId} blog` }
+    await publisher.references.pin(named, { claim })
+    await publisher.references.pin(republished)
+    if (aheadMs === 0) await publisher.restart()
+    for (const cid of [republished, named]) await show(holder, publisher, cid)
+    await eventually('both withdrawals are applied', () => {
+      const isEnded = [republished, named].every((cid) => publisher.orderOf(cid)!.isEnded)
+      return (
+        isEnded && ![...publisher.rows.values()].some((row) => `${row}`.includes('isRestoring'))
+      )
+    })
+    expect(await publisher.pins(republished)).toBe(true)
+    expect((await publisher.references.pinOf(named))?.claims).toEqual([claim])
   })
 
   test('keeps a decision made after the restore, even against an order from a clock that was ahead', async () => {

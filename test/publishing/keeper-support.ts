@@ -70,7 +70,6 @@ export class KeeperSwarm {
           damageVersion: () => `${peer.quarantined}`,
           complete: (cid, options) => files.complete(cid, options),
           keepFrom: (from, cid, pin, signal) => files.keepFrom(from, cid, pin, { signal }),
-          unpin: (cid) => files.pinRemove(cid),
           pinAdd: (cid, pin, signal) => files.pinAdd(cid, pin, { signal }),
         },
         { graceMs: this.#graceMs },

@@ -153,7 +153,7 @@ test('references: pins are listed with their names and times, and survive a rest
   const pins = await all(it.references.pins())
   expect(new Map(pins.map(({ name, ...rest }) => [name, rest]))).toEqual(
     new Map([
-      ['A', { cid: a.cid, createdAt: 1000 }],
+      ['A', { cid: a.cid, createdAt: 1000, askedAt: 2000 }],
       ['b', { cid: b.cid, createdAt: 2000, expiresAt: 2500 }],
     ]),
   )

@@ -83,7 +83,7 @@ const IN_FLIGHT_PER_PEER_MAX = 4
 export interface CopyKeeperComponents
   extends Omit<CopyHolderComponents, 'book' | 'clock' | 'integrity'>,
     Pick<CopyIntegrityComponents, 'damageVersion' | 'complete'>,
-    Pick<OrderRecoveryComponents, 'keepFrom' | 'unpin'>,
+    Pick<OrderRecoveryComponents, 'keepFrom'>,
     Pick<KeptNamesComponents, 'pinAdd'> {
   store: CopyHolderComponents['store'] & CopyIntegrityComponents['store']
   references: CopyHolderComponents['references'] & CopyIntegrityComponents['references']

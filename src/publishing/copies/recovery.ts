@@ -12,7 +12,7 @@ import { formatCid } from '../../content/index.js'
 import type { Call, CallClient } from '../../network/index.js'
 import type { Log } from '../../observability/index.js'
 import type { FetchPin, PinInfo } from '../../read/index.js'
-import type { References } from '../../store/index.js'
+import { OWNER, type Pin, type References } from '../../store/index.js'
 import {
   type CopyOrder,
   decodeListReply,
@@ -32,12 +32,11 @@ const CLAIMANTS_MAX = 16
 
 export interface OrderRecoveryComponents {
   book: OrderBook
-  references: Pick<References, 'pin' | 'pinOf'>
+  references: Pick<References, 'pin' | 'pinOf' | 'endPin' | 'dropEnded'>
   calls: Pick<CallClient, 'call'>
   isConnected(peerId: string): boolean
   /** Fetches and pins a CID that a peer holds. */
   keepFrom(peerId: string, cid: CID, pin: Partial<FetchPin>, signal: AbortSignal): Promise<unknown>
-  unpin(cid: CID): Promise<void>
   /**
    * Signs the order of a record again, above this sequence, if a person has asked for it since the
    * start. Returns whether it did.
@@ -58,6 +57,7 @@ export class OrderRecovery {
   readonly #running = new RunningOperations()
   readonly #queue = new SerialQueue()
   readonly #fetching = new Set<OrderRecord>()
+  readonly #startedMs = performance.now()
 
   constructor(components: OrderRecoveryComponents) {
     this.#components = components
@@ -143,15 +143,15 @@ export class OrderRecovery {
    * background, if a holder is connected.
    */
   async restore(record: OrderRecord): Promise<void> {
-    const { references, clock, unpin, isConnected, log } = this.#components
+    const { references, clock, isConnected, log } = this.#components
     const { order } = record
     const { cid } = order
     const pin = await references.pinOf(cid)
     if (!record.isRestoring || record.order !== order) return
     if (order.copies === 0) {
-      // The sequence of a withdrawal is its time. A younger pin is a later decision.
-      if (pin !== undefined && pin.createdAt <= order.sequence) {
-        await unpin(cid)
+      // A name or another publisher may want the same CID, so only the owner's claim ends.
+      if (pin && !this.#isAskedAfter(pin, order) && (await references.endPin(cid, OWNER))) {
+        await references.dropEnded([cid])
         log.info(
           { cid: formatCid(cid) },
           'unpinned a publication that was withdrawn after the backup',
@@ -164,11 +164,20 @@ export class OrderRecovery {
         if (holder !== undefined) this.#fetch(record, holder)
         return
       }
-      await references.pin(cid, this.#ttlOf(order))
+      await references.pin(cid, this.#pinFor(order))
     }
     if (record.order !== order) return
     record.isRestoring = undefined
     await this.#components.book.save(record)
+  }
+
+  /**
+   * Checks whether a person has asked for a pin after a withdrawal. The sequence of a withdrawal is its
+   * time, unless the clock was ahead, but it was certainly signed before this run of the node.
+   */
+  #isAskedAfter({ createdAt, askedAt = createdAt }: Pin, withdrawal: CopyOrder): boolean {
+    const startedAt = this.#components.clock.now() - (performance.now() - this.#startedMs)
+    return askedAt > Math.min(withdrawal.sequence, startedAt)
   }
 
   /** Lists the publications whose content is still to be fetched. Their kind is not known yet. */
@@ -204,7 +213,7 @@ export class OrderRecovery {
       const { order } = record
       signal.throwIfAborted()
       await approve()
-      await keepFrom(holder, order.cid, { ...this.#ttlOf(order), approve }, signal)
+      await keepFrom(holder, order.cid, { ...this.#pinFor(order), approve }, signal)
       onChange(record)
     }
     this.#running
@@ -216,7 +225,8 @@ export class OrderRecovery {
       .finally(() => this.#fetching.delete(record))
   }
 
-  #ttlOf({ isTtl, expiresAtMs }: CopyOrder): { ttlMs: number } {
-    return { ttlMs: isTtl ? Math.max(1, expiresAtMs - this.#components.clock.now()) : 0 }
+  #pinFor({ isTtl, expiresAtMs }: CopyOrder): { ttlMs: number; isRestored: true } {
+    const ttlMs = isTtl ? Math.max(1, expiresAtMs - this.#components.clock.now()) : 0
+    return { ttlMs, isRestored: true }
   }
 }

@@ -13,6 +13,8 @@ export interface PinOptions extends AbortOptions {
    * earlier claim, even a longer one.
    */
   claim?: PinClaim | undefined
+  /** Set if the owner's pin is only being brought back, so that it doesn't count as a new decision. */
+  isRestored?: boolean | undefined
   /** Records that a person has published it, or that it was found to include nothing private. */
   isIntended?: boolean
   /**

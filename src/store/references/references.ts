@@ -242,9 +242,14 @@ export class References implements Part {
       const endOf = ({ expiresAt = Infinity }: Pick<PinClaim, 'expiresAt'>) => expiresAt
       const own = options.claim ? undefined : earlier.find(({ by }) => by === OWNER)
       const claim = own !== undefined && endOf(own) > endOf(wanted) ? own : wanted
+      const createdAt = before?.createdAt ?? now
+      const askedBefore = before?.askedAt ?? createdAt
+      const restoredAt = own === undefined ? 0 : askedBefore
+      const askedAt = options.claim ? askedBefore : options.isRestored ? restoredAt : now
       const row: PinRow = {
         name: name || (before?.name ?? ''),
-        createdAt: before?.createdAt ?? now,
+        createdAt,
+        ...(askedAt !== createdAt && { askedAt }),
         ...((isIntended || before?.isIntended) && { isIntended: true }),
         ...claimedBy([...earlier.filter(({ by }) => by !== claim.by), claim]),
       }

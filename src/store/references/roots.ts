@@ -55,6 +55,8 @@ export interface Pin {
   isIntended?: boolean
   /** Who wants the pin. Absent if only the owner does, and in pins that 0.4.0 has written. */
   claims?: PinClaim[]
+  /** When the owner last asked for the pin, in milliseconds since the epoch, if not at `createdAt`. */
+  askedAt?: number
 }
 
 export type PinRow = Omit<Pin, 'cid'>
@@ -518,13 +520,14 @@ function isThere(row: unknown): boolean {
 export function rowOf(key: string, text: string): PinRow {
   try {
     const row = JSON.parse(text) as Partial<PinRow>
-    const { name = '', createdAt = 0, expiresAt, isIntended, claims } = row
+    const { name = '', createdAt = 0, expiresAt, isIntended, claims, askedAt } = row
     return {
       name,
       createdAt,
       ...(expiresAt !== undefined && { expiresAt }),
       ...(isIntended && { isIntended }),
       ...(claims && { claims }),
+      ...(askedAt !== undefined && { askedAt }),
     }
   } catch (error) {
     throw new DpsError('DATA_LOSS', `the pin for ${key} is damaged`, { cause: error })
