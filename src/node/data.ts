@@ -102,6 +102,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     orders,
     privacy,
     hashOf: (cid) => hashHere(metadataParts, cid),
+    isIncomplete: async (cid) => incompletePins.has(cid) || (await orders.isDamaged(cid)),
     isOfCluster: (cid) => cache.isOfCluster(cid),
     noteCached: (cid) => void cache.note(cid),
     isCacheable: (cid) => cache.isCacheable(cid, metadataParts.members.records, peerId),

@@ -65,6 +65,11 @@ export class IncompletePins implements Part {
     await this.#worker?.stop()
   }
 
+  /** Checks whether the last check found a pin incomplete. */
+  has(cid: CID): boolean {
+    return this.#scan.cids.includes(formatCid(cid))
+  }
+
   /** Reports the incomplete pins that the last check found. */
   facts(): Fact[] {
     const { cids } = this.#scan

@@ -151,6 +151,8 @@ export interface FilesComponents {
   privacy?: Pick<PrivacyGuard, 'checkRoot' | 'check'>
   /** Returns the sha2-256 of a composed file, if the cluster knows it. */
   hashOf?(cid: CID): Promise<Digest | undefined>
+  /** Returns whether a pin is known to have missing or corrupt blocks. */
+  isIncomplete?(cid: CID): Promise<boolean>
   /** Returns whether the cluster stores this CID. */
   isOfCluster?(cid: CID): Promise<boolean>
   /** Called with a root CID when blocks below it are about to be stored as cache. */
@@ -566,7 +568,12 @@ export class FilesService {
     yield* orders?.restoring() ?? []
   }
 
-  async #pinned(cid: CID): Promise<{ kind: EntryKind; sizeBytes: number }> {
+  async #pinned(cid: CID): Promise<Pick<PinInfo, 'kind' | 'sizeBytes' | 'isIncomplete'>> {
+    const isIncomplete = await this.#components.isIncomplete?.(cid)
+    return { ...(await this.#shapeOf(cid)), ...(isIncomplete && { isIncomplete }) }
+  }
+
+  async #shapeOf(cid: CID): Promise<{ kind: EntryKind; sizeBytes: number }> {
     const load = storedBlocks(this.#components.store)
     try {
       if (kindOf(cid) === 'manifest') {

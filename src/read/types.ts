@@ -174,6 +174,8 @@ export interface PinInfo extends Partial<PinStatus> {
   expiresAt: number | undefined
   /** Set if this entry stands for a name. The other fields then describe one of its versions. */
   named?: NamePin
+  /** Set if this node knows that part of the content is missing or corrupt. */
+  isIncomplete?: boolean
 }
 
 /** A name that this node keeps. See the message `NamePin` for the meaning of the fields. */

@@ -903,6 +903,20 @@ describe('ls, stat, pin, gc, verify', () => {
     expect((await cli(['pin', 'ls', DIR])).code).toBe(4)
   })
 
+  test('pin ls: an incomplete copy is not shown as served', async () => {
+    const pin = { cid: FILE_CID, name: '', kind: 'file', sizeBytes: 12, state: 'copy' } as const
+    const pins = async function* () {
+      yield { ...pin, createdAt: 0, expiresAt: undefined, isIncomplete: true }
+    }
+    const { cli } = await fakeNode({ files: { pins } })
+    expect((await cli(['pin', 'ls'])).stdout).toBe(
+      `${CID}  (incomplete: some of its data is missing or damaged)\n`,
+    )
+    expect(jsonLines((await cli(['pin', 'ls', '--json'])).stdout)).toMatchObject([
+      { state: 'copy', isIncomplete: true },
+    ])
+  })
+
   test('pin: add and rm process all CIDs and report the first error', async () => {
     const removed: string[] = []
     const { cli } = await fakeNode({

@@ -88,6 +88,7 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     await friend.stop()
     dead.fail()
     await untilStatus(server, new RegExp(`the pin ${cid} is incomplete`))
+    expect((await server.ok(['pin', 'ls', cid])).stdout).toContain('incomplete: ')
     dead.replace()
     await server.ok(['disk', 'add', dead.folder], PATIENT)
     await untilStatus(server, /the pin \w+ is incomplete/)

@@ -153,6 +153,14 @@ test('quota: bounds the number of copies, however small they are', async () => {
   await expect(it.copy(await it.folder({ text: 'd' }))).rejects.toMatchObject(FULL)
 })
 
+test('quota: bounds the number of names, even if they all lead to one CID', async () => {
+  const it = await setUp(200_000)
+  const site = await it.folder({ index: 'text' })
+  for (const label of ['a', 'b', 'c']) await it.keep(await it.order(site, { label }))
+  await expect(it.keep(await it.order(site, { label: 'd' }))).rejects.toMatchObject(FULL)
+  await it.keep(await it.order(await it.folder({ index: 'new' }), { label: 'c' }))
+})
+
 test('quota: bounds the transfer of a publisher that hides its size in manifests', async () => {
   const it = await setUp(100_000)
   const builder = new DirectoryTreeBuilder(async (block) => {

@@ -136,12 +136,14 @@ test('a holder does not confirm a copy with a quarantined chunk, and heals it', 
   const results = await again(publisher, cid, 1, sizeBytes)
   expect(results).toMatchObject([{ code: 'DATA_LOSS', error: expect.stringContaining('damaged') }])
   expect(publisher.keeper.facts()).toMatchObject([{ confirmed: 0 }])
+  expect(await holder.keeper.isDamaged(cid)).toBe(true)
 
   swarm.isFetchingBroken = false
   await holder.restart()
   await again(publisher, cid, 1, sizeBytes)
   await eventually('it is healed', async () => (await holder.store.has([digest]))[0])
   await untilHealthy(publisher)
+  expect(await holder.keeper.isDamaged(cid)).toBe(false)
 })
 
 describe('renewal', () => {

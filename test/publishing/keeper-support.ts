@@ -9,6 +9,7 @@ import { KnownFiles } from '../../src/ingest/index.js'
 import { loadIdentity } from '../../src/network/host/identity.js'
 import { silentLog as log } from '../../src/observability/index.js'
 import { type CopyOrder, decodeOrder } from '../../src/publishing/copies/codec.js'
+import type { NameResolver } from '../../src/publishing/copies/name-resolver.js'
 import { CopyKeeper, type CopyKeeperComponents, FilesService } from '../../src/publishing/index.js'
 import { type FilesNetwork, offlineNetwork } from '../../src/read/index.js'
 import { openMeta, References } from '../../src/store/index.js'
@@ -23,6 +24,8 @@ export type KeeperPeer = Awaited<ReturnType<KeeperSwarm['add']>>
 export class KeeperSwarm {
   /** Added to the system time. */
   aheadMs = 0
+  /** A further jump of the clock that has not been confirmed. */
+  unconfirmedMs = 0
   readonly #keepers = new Map<string, { keeper: CopyKeeper; files: FilesService }>()
   readonly #stores: MemoryChunkStore[] = []
   readonly #graceMs: number
@@ -36,7 +39,11 @@ export class KeeperSwarm {
     const { host, dir, addr, discovery, stop: stopHost } = await startHost()
     const { peerId } = host
     const { privateKey } = await loadIdentity(join(dir, 'identity.key'))
-    const clock = { now: () => Date.now() + this.aheadMs, monotonicMs: () => performance.now() }
+    const clock = {
+      now: () => Date.now() + this.aheadMs + this.unconfirmedMs,
+      confirmedNow: () => Date.now() + this.aheadMs,
+      monotonicMs: () => performance.now(),
+    }
     const meta = await openMeta(join(dir, 'references'))
     const store = new MemoryChunkStore()
     this.#stores.push(store)
@@ -54,12 +61,18 @@ export class KeeperSwarm {
         other.files.keepFrom(peerId, cid, pin),
       )
     }
+    const resolver: Pick<NameResolver, 'resolve'> = {
+      resolve: async (name, options) => {
+        const order = this.#keepers.get(name.publisher)?.keeper.names.orderOf(name)
+        return { order: order ?? options?.known, publisher: 'current', peerIds: [] }
+      },
+    }
     const swarm = {
       host,
       discovery: Object.assign(discovery, { findProviders: async function* () {} }),
       client: { replicate },
       reputation: new Reputation(),
-      resolver: { resolve: async () => ({ peerIds: [] }) },
+      resolver,
     } as unknown as CopyKeeperComponents['swarm']
     const start = async (rows: Map<string, Uint8Array>) => {
       const keeper = new CopyKeeper(
@@ -79,7 +92,7 @@ export class KeeperSwarm {
       await keeper.start()
     }
     const peer = {
-      ...{ peerId, host, discovery, addr, store, references, files, allow, sign },
+      ...{ peerId, host, discovery, addr, store, references, files, allow, sign, resolver },
       keeper: undefined as unknown as CopyKeeper,
       rows: new Map<string, Uint8Array>(),
       quarantined: 0,

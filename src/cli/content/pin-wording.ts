@@ -5,6 +5,7 @@ import { plural } from '../../base/index.js'
 import { humanBytes, shown } from '../output/format.js'
 
 const NOT_SERVED = 'not served, and deleted when space is needed'
+const INCOMPLETE = 'incomplete: some of its data is missing or damaged'
 
 /** Checks whether a listed copy is only kept until its space is needed. */
 export function isEndedPin({ state }: PinListResponse): boolean {
@@ -15,12 +16,16 @@ export function isEndedPin({ state }: PinListResponse): boolean {
 export function pinLabel(pin: PinListResponse): string {
   const { cid, name, label, policy } = pin
   const own = pin.named ? nameText(pin, pin.named) : stateText(pin)
-  const state = policy === '' ? own : `on the cluster: ${policy}`
+  const parts = [
+    policy === '' ? own : `on the cluster: ${policy}`,
+    pin.isIncomplete ? INCOMPLETE : '',
+  ]
+  const state = parts.filter((part) => part !== '').join(', ')
   const as = label === '' ? '' : ` as ${shown(label)}`
   return `${cid}${name === '' ? '' : ` ${shown(name)}`}${as}${state === '' ? '' : `  (${state})`}`
 }
 
-function stateText({ state, copies, copiesWanted }: PinListResponse): string {
+function stateText({ state, copies, copiesWanted, isIncomplete }: PinListResponse): string {
   const count = copiesWanted === 0 ? '' : `, ${copies} of ${plural(copiesWanted, 'copy', 'copies')}`
   switch (state) {
     case 'published':
@@ -28,7 +33,7 @@ function stateText({ state, copies, copiesWanted }: PinListResponse): string {
     case 'restoring':
       return 'published, but not fetched back from its holders yet'
     case 'copy':
-      return 'served'
+      return isIncomplete ? '' : 'served'
     case 'following':
       return 'following'
     case 'outdated':
@@ -78,6 +83,7 @@ export function pinJson(pin: PinListResponse) {
     copies,
     copiesWanted,
     ...(pin.named && { named: pin.named }),
+    ...(pin.isIncomplete && { isIncomplete: true }),
   }
 }
 

@@ -101,6 +101,7 @@ export function pinToWire(pin: PinInfo & { policy?: string }): PinListResponse {
     copies,
     copiesWanted,
     ...(pin.named && { named: pin.named }),
+    isIncomplete: pin.isIncomplete === true,
     createdAt: new Date(createdAt).toISOString(),
     expiresAt: expiresAt === undefined ? '' : new Date(expiresAt).toISOString(),
   }

@@ -182,7 +182,7 @@ export function contentService(
         if (follow !== undefined) {
           if (cid !== '' || policy !== '' || ttlMs > 0)
             throw new DpsError('INVALID_ARGUMENT', 'follow: it excludes cid, policy and ttl_ms')
-          const events = files.follow({ ...follow, name, timeoutMs }, call.options)
+          const events = files.follow({ ...follow, name, timeoutMs, maxEntries }, call.options)
           return map(throttleProgress(events, progressHz), eventToWire)
         }
         if (policy !== '' && ttlMs > 0) {

@@ -66,7 +66,7 @@ export class CopyHolder {
         .list()
         .filter(({ order }) => order.publisher === publisher && !this.#isOver(order))
         .filter(({ order }) => without === undefined || order.label !== without)
-        .map(({ order }) => order.cid)
+        .map(({ order }) => order)
     this.#space = new CopySpace({ ...components, orderedBy })
   }
 
@@ -288,6 +288,8 @@ export class CopyHolder {
         await this.#admit(arriving.order)
         await guard!.confirm()
         if (isRepair) await this.#requireShortage(() => newSurvey(order, signal), signal)
+        // A version without a record would never be retired, so the record is written first.
+        if (order.label && book.name(order) !== undefined) await book.put(order)
       }
       const pin = { claim: claimOf(order), sizeBytesMax: order.sizeBytes, guard, approve }
       const kept = await keep(isPinned ? pin : { ...pin, name: copyName(order.publisher) })

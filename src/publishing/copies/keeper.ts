@@ -392,6 +392,11 @@ export class CopyKeeper implements Part {
     return statusOf(pin, this.#book, { self, nowMs: clock.now() })
   }
 
+  /** Checks whether a copy was found damaged, and still is. */
+  async isDamaged(cid: CID): Promise<boolean> {
+    return this.#integrity.isDamaged(cid) && !(await this.#integrity.isIntact(cid))
+  }
+
   /** Returns the wanted number of copies of a CID, and the other peers that have proven theirs. */
   describe(cid: CID): { copiesWanted: number; holders: CopyResult[] } {
     const orders = this.#book.list(cid).filter(({ order }) => this.#holder.isActive(order))

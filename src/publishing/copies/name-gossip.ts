@@ -93,7 +93,7 @@ export class NameGossip {
 
   async #adopt(peerId: string, order: CopyOrder): Promise<void> {
     this.#stateOf(peerId).names.add(idOfName(order))
-    await this.#components.book.putName(order)
+    await this.#components.book.updateName(order)
   }
 
   #stateOf(peerId: string) {

@@ -1,6 +1,6 @@
 /** Fetches the newest version of a name, and lets go of the others. */
 import type { CID } from 'multiformats/cid'
-import { DpsError, humanBytes } from '../../base/index.js'
+import { type Clock, DpsError, humanBytes } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
 import type { FetchEvent, FetchPin } from '../../read/index.js'
@@ -8,6 +8,7 @@ import { type ChunkStore, claimsOf, type References } from '../../store/index.js
 import { BlockTally } from './block-tally.js'
 import type { CopyOrder } from './codec.js'
 import { type CopyHolder, claimOf } from './holder.js'
+import { endOfName } from './name-resolver.js'
 import { idOfName, type NameRecord, type OrderBook, type OrderRecord } from './order-book.js'
 import type { RecentReaders } from './recent-readers.js'
 
@@ -26,9 +27,14 @@ export interface NameVersionsComponents {
   store: Pick<ChunkStore, 'get' | 'info'>
   references: Pick<References, 'pin' | 'pinOf' | 'endPin' | 'endedPins' | 'dropEnded'>
   /** Fetches and pins content as `pin add` does, which includes its privacy check. */
-  pinAdd(cid: CID, pin: Partial<FetchPin>, signal: AbortSignal): AsyncIterable<FetchEvent>
+  pinAdd(
+    cid: CID,
+    pin: Partial<FetchPin> & { maxEntries?: number },
+    signal: AbortSignal,
+  ): AsyncIterable<FetchEvent>
   quotaBytes: number
   peerId: string
+  clock: Pick<Clock, 'now'>
   log: Log
 }
 
@@ -65,7 +71,8 @@ export class NameVersions {
     const { book, holder, references, pinAdd, peerId } = this.#components
     const claim = claimOf(order)
     const keep = async (pin: Partial<FetchPin>) => {
-      for await (const event of pinAdd(order.cid, pin, signal)) onEvent?.(event)
+      const entries = follow?.maxEntries && { maxEntries: follow.maxEntries }
+      for await (const event of pinAdd(order.cid, { ...pin, ...entries }, signal)) onEvent?.(event)
     }
     const pin = await references.pinOf(order.cid)
     const own = pin && claimsOf(pin).find(({ by }) => by === claim.by)
@@ -77,7 +84,10 @@ export class NameVersions {
       const limitBytes = follow?.sizeBytesMax ?? Infinity
       if (order.sizeBytes > limitBytes) throw tooLarge(humanBytes(order.sizeBytes), limitBytes)
       const name = pin ? '' : follow?.name || order.label!
-      await keep({ name, claim, sizeBytesMax: order.sizeBytes, guard: guardOf(limitBytes) })
+      // A pin without a record would never be retired, so the record is written first.
+      const approve = async () => void (await book.put(order))
+      const limits = { sizeBytesMax: order.sizeBytes, guard: guardOf(limitBytes) }
+      await keep({ name, claim, approve, ...limits })
     }
     await book.put(order)
   }
@@ -105,9 +115,15 @@ export class NameVersions {
 
   /** Stops serving all versions of a name at once. A follower or a friend keeps their chunks. */
   async endAll(record: NameRecord): Promise<void> {
-    for (const { order } of this.#components.book.versions(record.order)) await this.#end(order)
+    const { book, references, clock } = this.#components
+    const hasExpired = endOfName(record.order, clock.now()) === 'expired'
+    for (const { order } of book.versions(record.order)) {
+      // A pin with this end expires by itself, but only once the clock is confirmed.
+      const pin = hasExpired ? await references.pinOf(order.cid) : undefined
+      if (pin?.expiresAt !== record.order.expiresAtMs) await this.#end(order)
+    }
     // The keeper must see the end too.
-    if (this.#components.book.get(record.order)) await this.#components.book.put(record.order)
+    if (book.get(record.order)) await book.put(record.order)
     await this.#trim(record)
   }
 

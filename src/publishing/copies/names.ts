@@ -8,7 +8,6 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
-  type Clock,
   checkNameLabel,
   childController,
   DAY_MS,
@@ -91,6 +90,8 @@ export interface FollowRequest extends PublicationName {
   name: string
   /** Maximum size of one version, or 0 for the earlier limit or the default. */
   sizeBytesMax: number
+  /** Maximum number of entries in one version, or 0 for the default. */
+  maxEntries: number
   /** How long to search for the name, or 0 for the default. */
   timeoutMs: number
 }
@@ -108,7 +109,6 @@ export interface KeptNamesComponents extends Omit<NameVersionsComponents, 'reade
   sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
   /** Called with the record of the newest version whenever it may be new. */
   onVersion(record: OrderRecord): void
-  clock: Pick<Clock, 'now'>
 }
 
 /** The state of one name in this run of the node. Its times are monotonic. */
@@ -275,7 +275,7 @@ export class KeptNames {
         const { isUnpinned, follow: earlier } = record
         const chosen = request.sizeBytesMax || earlier?.sizeBytesMax
         const sizeBytesMax = chosen ?? defaultLimitBytes(record.order)
-        const follow = { sizeBytesMax, peers, name: request.name }
+        const follow = { sizeBytesMax, maxEntries: request.maxEntries, peers, name: request.name }
         try {
           Object.assign(record, { follow, isUnpinned: undefined })
           await book.saveName(record)
@@ -542,7 +542,8 @@ export class KeptNames {
       await this.#versions.endAll(record)
       // A friend forgets a name as it forgets any other order.
       const isFriend = order.publisher !== peerId && record.follow === undefined
-      if (isFriend && order.expiresAtMs + ORDER_MS < clock.now()) {
+      const isOld = order.expiresAtMs + ORDER_MS < clock.now()
+      if (isFriend && isOld && (await this.#versions.served(record)) === undefined) {
         await this.#release(record)
         this.#progress.delete(idOfName(order))
         return await book.deleteName(record)
@@ -658,7 +659,7 @@ export class KeptNames {
     const progress = this.#progressOf(record.order)
     try {
       const found = (await this.#resolve(nameOf(record.order), { signal }))!
-      await book.putName(found.order!)
+      await book.updateName(found.order!)
       await this.#meet(record, found.peerIds, signal)
     } finally {
       // The clock may have been corrected, or an order may have expired.

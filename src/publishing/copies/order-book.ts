@@ -37,7 +37,9 @@ interface OrderRow {
 export interface NameRecord {
   order: CopyOrder
   /** Set if a person has asked this node to follow the name. */
-  follow?: { sizeBytesMax: number; peers: PeerAddress[]; name: string } | undefined
+  follow?:
+    | { sizeBytesMax: number; maxEntries?: number; peers: PeerAddress[]; name: string }
+    | undefined
   /** For a name of this node, the holders of the last version that had any. */
   friends?: string[] | undefined
   /** Whether the owner of this node has unpinned the name. Its order still prevents a rollback. */
@@ -159,6 +161,11 @@ export class OrderBook {
   async putName(order: CopyOrder, init: Omit<NameRecord, 'order'> = {}): Promise<NameRecord> {
     if (await this.#moveName(order, init)) this.onName(this.name(order)!)
     return this.name(order)!
+  }
+
+  /** Like {@link putName}, for an order from a peer. A name that has been forgotten stays so. */
+  async updateName(order: CopyOrder): Promise<void> {
+    if (this.name(order) !== undefined) await this.putName(order)
   }
 
   /** Durably stores the current state of a name. */

@@ -12,6 +12,7 @@ import type { FetchGuard } from '../../read/index.js'
 import { type ChunkStore, claimsOf, type Pin, type References } from '../../store/index.js'
 import { BlockTally, blockKey } from './block-tally.js'
 import type { CopyOrder } from './codec.js'
+import { keyOf } from './order-book.js'
 
 /** A quota allows one copy for each of these, which bounds the number of orders. */
 const BYTES_PER_COPY = 64 * 1024
@@ -22,11 +23,11 @@ export interface CopySpaceComponents {
   store: Pick<ChunkStore, 'get' | 'info' | 'stats'>
   references: Pick<References, 'pinOf' | 'endedPins' | 'endedBytes' | 'dropEnded' | 'onUnpin'>
   /**
-   * Returns the CIDs that a publisher wants this node to keep. They count only while they are pinned.
+   * Returns the orders of the copies that a publisher wants here. They count only while they are pinned.
    *
    * @param without the label of a name whose versions are left out
    */
-  orderedBy(publisher: string, without?: string): CID[]
+  orderedBy(publisher: string, without?: string): CopyOrder[]
   /** Maximum total size, in bytes, of the copies for one publisher. 0 means no limit. */
   quotaBytes: number
   log: Log
@@ -44,7 +45,7 @@ export interface SpaceReservation extends FetchGuard {
   release(): void
 }
 
-type Wanted = Pick<CopyOrder, 'cid' | 'publisher' | 'sizeBytes'> & {
+type Wanted = Pick<CopyOrder, 'cid' | 'publisher' | 'label' | 'sizeBytes'> & {
   /** The label of a name whose other versions this copy replaces, so that they don't count. */
   replaces?: string | undefined
 }
@@ -88,15 +89,9 @@ export class CopySpace {
    * @throws RESOURCE_EXHAUSTED if nothing at all is left. The guard throws it if the copy turns out not
    *   to fit
    */
-  async reserve({ cid, publisher, sizeBytes, replaces }: Wanted): Promise<SpaceReservation> {
-    const arrival: Arrival = {
-      cid,
-      publisher,
-      sizeBytes,
-      replaces,
-      reservedBytes: 0,
-      isStored: false,
-    }
+  async reserve(wanted: Wanted): Promise<SpaceReservation> {
+    const { cid, publisher, sizeBytes, replaces } = wanted
+    const arrival: Arrival = { ...wanted, reservedBytes: 0, isStored: false }
     const leftBytes = await this.#queue.run(async () => {
       const leftBytes = await this.#leftBytes(arrival)
       if (leftBytes <= 0) throw tooLarge(arrival, leftBytes)
@@ -197,12 +192,13 @@ export class CopySpace {
   /** Returns what the other copies and transfers leave of the quota. It is negative if it is exceeded. */
   async #quotaLeftBytes(wanted: Wanted): Promise<number> {
     const { quotaBytes } = this.#components
-    const { cid, publisher } = wanted
+    const { publisher } = wanted
     if (quotaBytes === 0) return Infinity
     const isOther = (it: Arrival) => it !== wanted && it.publisher === publisher
     const live = await this.#liveCopies(publisher, wanted.replaces)
-    const arriving = [...this.#arrivals].filter(isOther).map(({ cid }) => cid)
-    const copies = new Set([...live, ...arriving, cid].map(formatCid))
+    // Each name costs an order and an announcement, even if it shares its CID with another.
+    const ordered = await this.#pinnedOrders(publisher, wanted.replaces)
+    const copies = new Set([...ordered, ...[...this.#arrivals].filter(isOther), wanted].map(keyOf))
     if (copies.size * BYTES_PER_COPY > quotaBytes) return -1
     const usedBytes = await this.#talliesOf(publisher).live.count(live)
     return quotaBytes - usedBytes - this.#reservedBytes(isOther)
@@ -215,10 +211,15 @@ export class CopySpace {
 
   async #liveCopies(publisher: string, without?: string): Promise<CID[]> {
     const stored = [...this.#arrivals].filter((it) => it.isStored && it.publisher === publisher)
-    const live = new Map(stored.map(({ cid }) => [formatCid(cid), cid]))
-    for (const cid of this.#components.orderedBy(publisher, without))
-      if (await this.#isPinned(cid)) live.set(formatCid(cid), cid)
-    return [...live.values()]
+    const live = [...stored, ...(await this.#pinnedOrders(publisher, without))]
+    return [...new Map(live.map(({ cid }) => [formatCid(cid), cid])).values()]
+  }
+
+  async #pinnedOrders(publisher: string, without?: string): Promise<CopyOrder[]> {
+    const pinned: CopyOrder[] = []
+    for (const order of this.#components.orderedBy(publisher, without))
+      if (await this.#isPinned(order.cid)) pinned.push(order)
+    return pinned
   }
 
   async #isPinned(cid: CID): Promise<boolean> {

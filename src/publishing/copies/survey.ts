@@ -34,6 +34,7 @@ import {
   decodeAnswer,
   encodeCheck,
 } from './codec.js'
+import { keyOf } from './order-book.js'
 import type { PeerFinding } from './plan.js'
 
 export const COPIES_PROTOCOL = '/dps/copies/1.0.0'
@@ -201,8 +202,8 @@ export class CopySurvey {
     if (reply === undefined) return undefined
     const answer = decodeAnswer(reply.payload)
     const { order } = answer
-    const { cid, publisher, sequence } = this.order
-    if (order?.cid.equals(cid) && order.publisher === publisher && order.sequence > sequence)
+    // The publisher may have ordered the same CID under other labels too.
+    if (order && keyOf(order) === keyOf(this.order) && order.sequence > this.order.sequence)
       this.order = order
     return answer
   }

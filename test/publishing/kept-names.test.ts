@@ -1,0 +1,148 @@
+// @module-tag slow
+/** What names do to the pins if the clock is wrong, a transfer fails, or a peer lies. */
+import { randomBytes } from 'node:crypto'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { CID } from 'multiformats/cid'
+import { expect, test, vi } from 'vitest'
+import { DAY_MS, DpsError } from '../../src/base/index.js'
+import { parseCid } from '../../src/content/index.js'
+import { encodeAnswer, signOrder } from '../../src/publishing/copies/codec.js'
+import { ORDER_MS } from '../../src/publishing/copies/holder.js'
+import type { FollowRequest } from '../../src/publishing/copies/names.js'
+import { CopySurvey } from '../../src/publishing/copies/survey.js'
+import { at, collect, summaryOf } from '../support/files.js'
+import { eventually, tempDir } from '../support/temp.js'
+import { type KeeperPeer, KeeperSwarm } from './keeper-support.js'
+
+const label = 'blog'
+/** It also shortens the time for which a replaced version waits for its readers. */
+const BRISK_MS = 200
+
+/** Moves the name to a new folder. */
+async function publish(
+  peer: KeeperPeer,
+  { entries = 1, copies = 0, ttlMs = 0 } = {},
+): Promise<CID> {
+  const path = join(tempDir(), 'site')
+  mkdirSync(path)
+  for (let i = 0; i < entries; i++) writeFileSync(join(path, `${i}`), randomBytes(1_000))
+  const events = peer.files.publishPaths(at(path), { recursive: true, noPin: true })
+  const { root, sizeBytes } = summaryOf(await collect(events))
+  const cid = parseCid(root)
+  const wish = { label, cid, sizeBytes, copies, ttlMs }
+  await peer.keeper.names.publish(wish, (claim) => peer.references.pin(cid, { claim }))
+  if (copies > 0) await peer.keeper.issue(wish)
+  return cid
+}
+
+function follow(peer: KeeperPeer, publisher: KeeperPeer, more: Partial<FollowRequest> = {}) {
+  const defaults = { peers: [], name: '', sizeBytesMax: 0, maxEntries: 0, timeoutMs: 0 }
+  return collect(
+    peer.keeper.names.follow({ ...defaults, publisher: publisher.peerId, label, ...more }),
+  )
+}
+
+function deferred<T>() {
+  let resolve!: (value: T) => void
+  const promise = new Promise<T>((settle) => {
+    resolve = settle
+  })
+  return { promise, resolve }
+}
+
+async function pair({ isFriend = false, graceMs = BRISK_MS } = {}) {
+  const swarm = new KeeperSwarm(graceMs)
+  const publisher = await swarm.add()
+  const other = await swarm.add(...(isFriend ? [publisher] : []))
+  await other.connect(publisher)
+  await eventually('the connection', () => publisher.host.isConnected(other.peerId))
+  return { swarm, publisher, other, name: { publisher: publisher.peerId, label } }
+}
+
+test('a clock that jumps past the --ttl of a name releases nothing until it is confirmed', async () => {
+  const { swarm, publisher, other } = await pair({ isFriend: true })
+  const cid = await publish(publisher, { copies: 1, ttlMs: DAY_MS })
+  swarm.unconfirmedMs = 2 * ORDER_MS
+  for (const peer of [publisher, other]) {
+    await peer.keeper.stop()
+    const announced = vi.spyOn(peer.discovery, 'provideLater')
+    await peer.restart()
+    // Each update begins with an announcement, and stopping waits for its end.
+    await eventually('an update', () => announced.mock.calls.length > 0)
+    await peer.keeper.stop()
+    expect(await peer.pins(cid)).toBe(true)
+  }
+  swarm.aheadMs = 2 * DAY_MS
+  expect([await publisher.pins(cid), await other.pins(cid)]).toEqual([false, false])
+})
+
+test('a search that outlasts a failed `pin add` does not bring the name back', async () => {
+  const { publisher, other, name } = await pair()
+  await publish(publisher)
+  const { resolve } = other.resolver
+  const [searching, failed] = [deferred<void>(), deferred<void>()]
+  vi.spyOn(other.resolver, 'resolve')
+    .mockImplementationOnce(resolve)
+    .mockImplementation(async (...args) => {
+      searching.resolve()
+      await failed.promise
+      return await resolve(...args)
+    })
+  vi.spyOn(other.references, 'openLease').mockImplementation(async () => {
+    await searching.promise
+    throw new DpsError('RESOURCE_EXHAUSTED', 'the disk is full')
+  })
+  await expect(follow(other, publisher).finally(failed.resolve)).rejects.toThrow('disk is full')
+  await other.keeper.stop()
+  expect(other.keeper.names.orderOf(name)).toBeUndefined()
+})
+
+test.each(['follower', 'friend'])(
+  'a %s that loses power just after pinning a version still ends it with the name',
+  async (role) => {
+    const copies = role === 'friend' ? 1 : 0
+    const { publisher, other } = await pair({ isFriend: copies > 0 })
+    await publish(publisher, { copies })
+    if (copies === 0) await follow(other, publisher)
+    const pin = other.references.pin.bind(other.references)
+    const { promise: rows, resolve } = deferred<KeeperPeer['rows']>()
+    vi.spyOn(other.references, 'pin').mockImplementationOnce(async (...args) => {
+      await pin(...args)
+      resolve(new Map(other.rows))
+      throw new DpsError('INTERNAL', 'the power fails')
+    })
+    const interrupted = await publish(publisher, { copies })
+    await rows
+    await other.keeper.stop()
+    await publisher.keeper.names.unpinAt(interrupted)
+    await other.restart(await rows)
+    await eventually('its end', async () => !(await other.pins(interrupted)))
+  },
+)
+
+test('the limit on entries applies to every version of a followed name', async () => {
+  const { publisher, other } = await pair()
+  const first = await publish(publisher, { entries: 3 })
+  await expect(follow(other, publisher, { maxEntries: 2 })).rejects.toThrow('more than 2 entries')
+  await follow(other, publisher, { maxEntries: 3 })
+  await publish(publisher, { entries: 4 })
+  await other.restart()
+  const { reason } = await eventually('a refusal', () => other.keeper.facts()[0] as never)
+  expect([reason, await other.pins(first)]).toEqual(['the folder has more than 3 entries', true])
+})
+
+test('a survey ignores a newer order that has the same CID under another label', async () => {
+  const publisher = await new KeeperSwarm().add()
+  const order = publisher.orderOf(await publisher.publish(1))!
+  const terms = { ...order, label, sequence: order.sequence + 1, copies: 0, isEnded: true }
+  const payload = encodeAnswer({ state: 'accepts', order: await signOrder(terms, publisher.sign) })
+  const init = { knownHolders: [], signal: new AbortController().signal }
+  const survey = new CopySurvey(
+    { calls: { call: async () => ({ payload }) } } as never,
+    order,
+    init,
+  )
+  expect(await survey.showOrder(['a stranger'])).toHaveLength(1)
+  expect(survey.order).toBe(order)
+})
