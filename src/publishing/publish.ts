@@ -101,11 +101,11 @@ export class Publisher {
       for (const entry of sorted) await builder.add(entry)
       const folder = await builder.finish()
       await run.root(folder, options.name ?? '')
-      if (options.label !== undefined) await this.#endSharesBelow(folder.cid, signal)
+      if (!options.noPin && !options.onlyHash) await this.#endSharesBelow(folder.cid, signal)
     })
   }
 
-  /** The entries were published without pins, and must not stay public after their version. */
+  /** The entries were published without pins, and must not stay public after the folder's pin. */
   async #endSharesBelow(root: CID, signal: AbortSignal): Promise<void> {
     const { store, references } = this.#components
     const options = { signal, skip: eachOnce(), onUnreadable: () => {} }

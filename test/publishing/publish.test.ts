@@ -315,6 +315,22 @@ test('publish: a directory of stored files equals the published folder', async (
   expect(formatCid(parseCid(made.root))).toBe(root)
 })
 
+test('publish: the entries of an uploaded folder are public only through its pin', async () => {
+  const { files, references } = await world()
+  const noPin = { noPin: true }
+  const cidFrom = async (events: ReturnType<typeof files.publishStream>) =>
+    parseCid(summaryOf(await collect(events)).root)
+  const file = await cidFrom(files.publishStream(pieces(randomBytes(8), 8), noPin))
+  const entry = { name: 'a', sizeBytes: 8 }
+  const inner = await cidFrom(
+    files.publishDirectory([{ ...entry, kind: 'file', cid: file }], noPin),
+  )
+  const arePublicRoots = () => Promise.all([file, inner].map((cid) => references.isPublicRoot(cid)))
+  expect(await arePublicRoots()).toEqual([true, true])
+  await collect(files.publishDirectory([{ ...entry, kind: 'directory', cid: inner }], {}))
+  expect(await arePublicRoots()).toEqual([false, false])
+})
+
 test('publish: rejects a directory with files that are not stored', async () => {
   const { files } = await world()
   const cid = cidOf('chunk', sha256(randomBytes(8)))
