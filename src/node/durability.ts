@@ -194,7 +194,8 @@ export function durabilityPlane(
       overview,
       isComplete: async (fileId, options) => {
         if ((await missingOf(cidOfBytes(fileId), store, options)) !== undefined) return false
-        await store.barrier(options)
+        // The chunks may have been cached in a pin store.
+        await store.pins.barrier(options)
         return true
       },
       protecting: (work, options) => collector.exclusive(() => work().then(() => settled(options))),

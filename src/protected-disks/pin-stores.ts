@@ -282,8 +282,9 @@ export class PinStores {
       for await (const { cid } of references.pins(options)) {
         for await (const bytes of this.#movePin(cid, options)) {
           movedBytes += bytes
-          if (movedBytes - reclaimedAt < RECLAIM_BYTES) continue
+          // The cluster may place files on the host again at any time.
           if (!(await this.#mayMove(options))) return RETRY_MS
+          if (movedBytes - reclaimedAt < RECLAIM_BYTES) continue
           await disks.chunks.reclaim(options)
           reclaimedAt = movedBytes
         }

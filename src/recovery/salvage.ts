@@ -270,7 +270,9 @@ async function openDirectory(path: string, scratch: string, opened: Opened): Pro
     }
   }
   if (!names.includes('raft')) return
-  opened.others.push(...(await otherDisks(path).catch(() => [])))
+  const others = await otherDisks(path).catch(() => [])
+  // A pin store holds none of the drive's copies.
+  opened.others.push(...others.filter(({ pinsOf }) => !pinsOf))
   const metadata = await readSavedMetadata(raft, join(scratch, 'raft')).catch(problem)
   if (metadata === undefined) return
   let state: Promise<SavedState> | undefined

@@ -1,13 +1,14 @@
 // @module-tag slow
-import { rename, rm } from 'node:fs/promises'
+import { mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { type PinDisk, spaceForDrive } from '../../src/protected-disks/pin-stores.js'
+import { Salvage } from '../../src/recovery/salvage.js'
 import { DataDir, type DiskGroup, type Disks, relistDisks } from '../../src/store/index.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
 import { MIB } from '../support/data.js'
 import { tempDir } from '../support/temp.js'
-import { openDisks } from './disks-support.js'
+import { OWNER, openDisks } from './disks-support.js'
 
 /** A host with two pin stores. */
 async function host(groups: DiskGroup[] = ['pins']) {
@@ -51,6 +52,27 @@ test.each([
   const put = store.pins.put([randomChunk()])
   if (fallsBack) await put
   else await expect(put).rejects.toThrow(/the disk holding \S+pins is full/)
+})
+
+test("pin stores: a pin's chunk repairs the node's corrupt copy, instead of hiding it", async () => {
+  const { store, disks } = await host()
+  const chunk = randomChunk()
+  await store.pins.put([chunk])
+  await store.put([chunk])
+  await store.pins.barrier()
+  await disks.checked()[0]!.store!.quarantine(chunk.digest, 'a bad sector')
+  expect(await store.copies.has([chunk.digest])).toEqual([false])
+  expect(await all(store.corruptChunks())).toEqual([])
+  expect(await store.copies.has([chunk.digest])).toEqual([true])
+})
+
+test("pin stores: their loss fails the pins that were being written, but not the drive's writes", async () => {
+  const { store, disks } = await host()
+  await store.pins.put([randomChunk()])
+  for (const member of ['member0', 'member1']) await disks.forgetPinStore(member)
+  await store.put([randomChunk()])
+  await store.barrier()
+  await expect(store.pins.barrier()).rejects.toThrow('none of the protected disks')
 })
 
 test('pin stores: a move deletes only what it has copied', async () => {
@@ -100,6 +122,17 @@ test('pin stores: a restore never takes one for an ordinary disk', async () => {
   await disks.openPinStore('member1', paths[1], { creates: false })
   expect(await disks.list()).toHaveLength(1)
   expect(await disks.chunks.has(digests)).not.toContain(false)
+})
+
+test('pin stores: a salvage asks for the missing disks of the drive, but not for them', async () => {
+  const { root, disks } = await host()
+  const added = tempDir()
+  await disks.add(added, OWNER)
+  await disks.stop()
+  await mkdir(DataDir.pathsOf(root).raft)
+  // Without metadata it fails, and lists its problems.
+  const error = await Salvage.open({ directories: [root], scratch: tempDir() }).catch(String)
+  expect(String(error).match(/(?<=also used the disk )[^;]+/g)).toEqual([added])
 })
 
 test('pin stores: one that was emptied while open stops answering for its chunks', async () => {

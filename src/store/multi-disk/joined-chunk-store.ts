@@ -151,7 +151,7 @@ export class JoinedChunkStore implements ChunkStore {
    */
   readonly copies: ChunkStoreView = {
     put: (chunks, options) => this.put(chunks, options),
-    barrier: (options) => this.#barrier(this.#own, options),
+    barrier: (options) => this.barrier(options),
     has: (digests, options) => this.#has(digests, options, this.#own),
     info: (digests, options) => this.info(digests, options),
     get: (digest, options) => this.get(digest, options),
@@ -166,7 +166,7 @@ export class JoinedChunkStore implements ChunkStore {
    */
   readonly pins: ChunkStoreView = {
     put: (chunks, options) => this.#putForPins(chunks, options),
-    barrier: (options) => this.barrier(options),
+    barrier: (options) => this.#barrier(undefined, options),
     has: (digests, options) => this.has(digests, options),
     info: (digests, options) => this.info(digests, options),
     get: (digest, options) => this.get(digest, options),
@@ -406,11 +406,12 @@ export class JoinedChunkStore implements ChunkStore {
   }
 
   /**
-   * Waits until all earlier puts are durable. Unsynced chunks of a failed or removed disk are
-   * rewritten to another disk.
+   * Waits until all earlier calls of {@link put} are durable. Unsynced chunks of a failed or removed
+   * disk are rewritten to another disk. It leaves out the pin stores, so that they can't fail the
+   * drive's writes.
    */
   barrier(options: BarrierOptions = {}): Promise<void> {
-    return this.#barrier(undefined, options)
+    return this.#barrier(this.#own, options)
   }
 
   /** @param own limits the barrier to the node's own disks, which are given */
@@ -609,13 +610,32 @@ export class JoinedChunkStore implements ChunkStore {
   /** Lists the quarantined chunks that have not been stored again on any disk. */
   async *corruptChunks(options: AbortOptions = {}): AsyncGenerator<CorruptChunk> {
     const only = this.#only
-    for (const { store } of this.#members) {
-      if (only === undefined && store.problem() !== undefined) continue
-      for await (const corruption of store.corruptChunks(options)) {
-        // The chunk may have been stored again on another disk.
-        const [isWhole] = only === undefined ? await this.has([corruption.digest]) : []
+    for (const member of this.#members) {
+      if (only === undefined && member.store.problem() !== undefined) continue
+      for await (const corruption of member.store.corruptChunks(options)) {
+        const isWhole = only === undefined && (await this.#isReplaced(corruption.digest, member))
         if (!isWhole) yield corruption
       }
+    }
+  }
+
+  /**
+   * Checks whether another disk replaces a chunk that `member` has quarantined. A pin store can't
+   * replace one of the node's own disks, and no reader would notice the loss, so its chunk is copied.
+   */
+  async #isReplaced(digest: Digest, member: Member): Promise<boolean> {
+    const [place] = await this.#placesOf([digest], member.ofPins ? this.#members : this.#own)
+    if (place !== undefined || member.ofPins) return place !== undefined
+    const [twin] = await this.#placesOf([digest], this.#pinStores)
+    try {
+      const chunk = twin && (await ask(twin, (store) => store.get(digest)))
+      if (chunk === undefined) return false
+      await this.#put([{ digest, ...chunk }])
+      await this.barrier()
+      return true
+    } catch (error) {
+      if (!isOfDisk(error)) unlessCorrupt(error)
+      return false
     }
   }
 
@@ -745,7 +765,7 @@ export class JoinedChunkStore implements ChunkStore {
       read.push({ digest, from })
     }
     if (read.length === 0) return 0
-    await this.barrier(options)
+    await this.pins.barrier(options)
     let bytes = 0
     for (const [from, some] of groupBy(read, ({ from }) => from)) {
       const safe: Digest[] = []
@@ -842,7 +862,7 @@ export class JoinedChunkStore implements ChunkStore {
     // A copy may have been found to be corrupt since it was read.
     for (const { store } of this.#targetsOf(disk))
       for await (const info of store.corruptChunks()) yield await copy([info])
-    await this.barrier()
+    await (disk.ofPins ? this.pins : this).barrier()
     // Count only the unreadable chunks that are still stored. The rest have been garbage collected
     // in the meantime.
     let left = 0
