@@ -441,8 +441,9 @@ export class Databases {
             if (error.code !== 'DATA_LOSS') throw error
           })
           if (bytes) continue
-          await this.#index.quarantine(digest, at, 'its record was in a corrupt file')
-          lostChunks++
+          // A reader may have found and reported it since it was listed.
+          if (await this.#index.quarantine(digest, at, 'its record was in a corrupt file'))
+            lostChunks++
         }
       }
       await this.checkpoint(this.#checkpoint)

@@ -573,8 +573,11 @@ export class LevelChunkStore implements ChunkStore, Part {
     const isOfVolume = this.#isInCorruptVolume(read.at)
     if (!isOfVolume) {
       await this.#indexDurable()
-      await this.#databases.index.quarantine(digest, read.at, read.reason)
-      this.#reportCorruption(digest, read.at, read.reason)
+      const { index } = this.#databases
+      const isNew = await index.quarantine(digest, read.at, read.reason)
+      // Another reader, or the repair of its volume, may have reported it in the meantime.
+      if (isNew || index.findQuarantined(digest) === undefined)
+        this.#reportCorruption(digest, read.at, read.reason)
     }
     throw new DpsError('DATA_LOSS', `chunk ${digestHex(digest)} is damaged: ${read.reason}`, {
       hint: isOfVolume ? REPAIR_HINT : 'run: dps-node verify --repair',
