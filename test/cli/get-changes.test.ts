@@ -18,10 +18,12 @@ import { expect, test } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { formatTicket } from '../../src/cli/api/ticket-codec.js'
 import { ReusableChunks } from '../../src/cli/local/reusable-chunks.js'
-import { formatCid, MIN_CHUNK_BYTES, sha256 } from '../../src/content/index.js'
+import { formatCid, MIN_CHUNK_BYTES, parseCid, sha256 } from '../../src/content/index.js'
 import type { ContentFiles } from '../../src/gateway/services.js'
 import type { PublishOptions } from '../../src/ingest/index.js'
 import { LocalWriter, mayKeep } from '../../src/localfs/index.js'
+import { newIdentity } from '../../src/network/index.js'
+import { signOrder } from '../../src/publishing/copies/codec.js'
 import { at, collect, summaryOf, world } from '../support/files.js'
 import { fakeNode, jsonLines, PUBLISHER, tempDir } from './support.js'
 
@@ -33,6 +35,7 @@ async function setUp(options: PublishOptions = {}) {
   const downloads: string[] = []
   /** The publisher in a ticket. Its hooks throw to simulate a failure. */
   const sender = { onRead() {}, onDial() {} }
+  let order: Uint8Array = new Uint8Array()
   const files: Partial<ContentFiles> = {
     fetch: (...args) => real.fetch(...args),
     list: (...args) => real.list(...args),
@@ -50,7 +53,10 @@ async function setUp(options: PublishOptions = {}) {
   }
   const { cli } = await fakeNode({
     files,
-    node: { swarmIntroduce: async () => sender.onDial() },
+    node: {
+      swarmIntroduce: async () => sender.onDial(),
+      resolveName: async () => ({ order, cid: '', publisherState: 'current', peerIds: [] }),
+    },
   })
   const cwd = await tempDir()
   const write = (entries: Record<string, string | Uint8Array>) => {
@@ -72,11 +78,24 @@ async function setUp(options: PublishOptions = {}) {
     const ticket = formatTicket({ cid: await publish(), name: 'to', publisher: PUBLISHER })
     return cli(['get', ticket, '--force', ...flags], { cwd })
   }
+  const { privateKey, peerId } = await newIdentity()
+  let sequence = 0
+  /** Moves a name to `from`, and gets it into `to`. The user's state folder can't be created. */
+  const updateByName = async () => {
+    const name = { publisher: peerId, label: 'blog' }
+    const version = { cid: parseCid(await publish()), sequence: ++sequence }
+    const terms = { ...name, ...version, copies: 0, sizeBytes: 1, expiresAtMs: 1, isTtl: false }
+    order = (await signOrder(terms, (bytes) => privateKey.sign(bytes))).bytes
+    const publisher = { ...PUBLISHER, peerId: name.publisher }
+    const ticket = formatTicket({ cid: '', label: name.label, name: 'to', publisher })
+    write({ home: 'not a folder' })
+    return cli(['get', ticket, '--force', '--json'], { cwd, env: { HOME: join(cwd, 'home') } })
+  }
   const identity = (name: string) => {
     const { ino, mtimeNs, ctimeNs } = lstatSync(join(cwd, 'to', name), { bigint: true })
     return { name, ino, mtimeNs, ctimeNs }
   }
-  return { cwd, write, update, updateByTicket, identity, downloads, sender }
+  return { cwd, write, update, updateByTicket, updateByName, identity, downloads, sender }
 }
 
 test.each<[string, PublishOptions, number]>([
@@ -230,4 +249,28 @@ test('get --force: a publisher cannot make it read the whole folder once for eac
     found.push((await reusable.find(listed(), join(folder, 'new'))).length)
   }
   expect(found).toEqual([2, 2, 2, 0, 2])
+})
+
+test("get --force: a name's changed kinds lose no local file, and write nothing outside", async () => {
+  const { cwd, write, updateByName } = await setUp()
+  write({ 'outside/file': 'outside', 'from/real/file': 'real', 'from/folder/old': 'old' })
+  symlinkSync('real', join(cwd, 'from/link'))
+  const first = await updateByName()
+  expect([first.code, first.stderr]).toEqual([0, expect.stringContaining('could not remember')])
+
+  write({ 'to/folder/mine': 'mine', 'to/stays/mine': 'mine' })
+  symlinkSync('../outside', join(cwd, 'to/my-link'))
+  for (const name of ['link', 'folder']) rmSync(join(cwd, 'from', name), { recursive: true })
+  write({ 'from/link/file': 'new', 'from/my-link/file': 'new' })
+  symlinkSync('real', join(cwd, 'from/folder'))
+  symlinkSync('../outside', join(cwd, 'from/stays'))
+  const { stdout } = await updateByName()
+  type Summary = { leftOut: string[]; renamed: { from: string; to: string }[] }
+  const { leftOut, renamed } = jsonLines(stdout).at(-1) as Summary
+  expect(leftOut.sort()).toEqual(['my-link', 'stays'])
+  expect(renamed.map(({ from }) => from)).toEqual(['link', 'folder'])
+  const textOf = (path: string) => readFileSync(join(cwd, path), 'utf8')
+  const paths = ['outside/file', 'to/real/file', 'to/link/file', 'to/stays/mine']
+  expect(paths.map(textOf)).toEqual(['outside', 'real', 'new', 'mine'])
+  expect(textOf(`to/${renamed[1]!.to}/mine`)).toBe('mine')
 })
