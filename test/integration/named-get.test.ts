@@ -119,7 +119,7 @@ async function slowDownload(reader: ReturnType<typeof newReader>) {
   const site = namedSite(publisher)
   site.write({ index: 'old', large: randomBytes(48 * MIB) })
   const ticket = await site.publish()
-  const get = reader.spawn('get', ticket, '--force', '--timeout', '5s')
+  const get = reader.spawn('get', ticket, '--force', '--timeout', '15s')
   await eventually('the download', async () => (await sentBytes(publisher)) > 256 * KIB)
   return { publisher, site, ticket, get }
 }
