@@ -1,6 +1,6 @@
 /** The `demo` command, which shows a tour on temporary peers and then leaves them to the user. */
 
-import { commandIn, delay } from '../../base/index.js'
+import { commandIn, delay, isAlive } from '../../base/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { pathWord } from '../output/errors.js'
 import { count } from '../output/format.js'
@@ -22,11 +22,19 @@ export const demo: CliCommand = async (context, _args, options) => {
   if (process.platform !== 'win32') process.once('SIGHUP', () => process.kill(process.pid))
   await tour(sandbox)
   if (options.exit === true) return
+  let pids = await livingPeers(sandbox, [])
   await announce(context, sandbox)
   // Ctrl-C is the normal way to exit. The demo also ends when the user has stopped all peers.
-  const isRunning = async () =>
-    (await Promise.all(sandbox.peers.map((peer) => sandbox.pidOf(peer)))).some(Boolean)
-  while (!signal.aborted && (await isRunning())) await delay(POLL_MS, { signal }).catch(() => {})
+  while (!signal.aborted && pids.length > 0) {
+    await delay(POLL_MS, { signal }).catch(() => {})
+    pids = await livingPeers(sandbox, pids)
+  }
+}
+
+/** Returns the process ids of the peers. One that has released its data directory may be exiting. */
+async function livingPeers(sandbox: Sandbox, earlier: readonly number[]): Promise<number[]> {
+  const running = await Promise.all(sandbox.peers.map((peer) => sandbox.pidOf(peer)))
+  return [...new Set([...earlier.filter(isAlive), ...running.filter((pid) => pid !== undefined)])]
 }
 
 async function announce(context: CommandContext, sandbox: Sandbox): Promise<void> {
