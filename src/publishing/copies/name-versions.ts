@@ -212,6 +212,6 @@ function tooLarge(size: string, limitBytes: number): DpsError {
   return new DpsError(
     'RESOURCE_EXHAUSTED',
     `it needs ${size}, but the limit for this name is ${humanBytes(limitBytes)}`,
-    { hint: 'to raise the limit, run: dps-node pin add TICKET --max-size SIZE' },
+    { hint: 'to raise the limit, run: dps-node pin add TICKET --max-size 10GB' },
   )
 }
