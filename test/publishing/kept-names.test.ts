@@ -7,9 +7,12 @@ import type { CID } from 'multiformats/cid'
 import { expect, test, vi } from 'vitest'
 import { DAY_MS, DpsError } from '../../src/base/index.js'
 import { parseCid } from '../../src/content/index.js'
+import { silentLog } from '../../src/observability/index.js'
 import { encodeAnswer, signOrder } from '../../src/publishing/copies/codec.js'
 import { ORDER_MS } from '../../src/publishing/copies/holder.js'
+import { NameVersions } from '../../src/publishing/copies/name-versions.js'
 import type { FollowRequest } from '../../src/publishing/copies/names.js'
+import { OrderBook } from '../../src/publishing/copies/order-book.js'
 import { CopySurvey } from '../../src/publishing/copies/survey.js'
 import { at, collect, summaryOf } from '../support/files.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -130,6 +133,32 @@ test('the limit on entries applies to every version of a followed name', async (
   await other.restart()
   const { reason } = await eventually('a refusal', () => other.keeper.facts()[0] as never)
   expect([reason, await other.pins(first)]).toEqual(['the folder has more than 3 entries', true])
+})
+
+test('an update that changes nothing does not count the versions again', async () => {
+  const { publisher, other } = await pair()
+  const book = new OrderBook({ put: async () => {}, del: async () => {} } as never)
+  // Only the reads of the versions themselves go through this store.
+  const store = {
+    get: vi.fn(other.store.get.bind(other.store)),
+    info: other.store.info.bind(other.store),
+  }
+  const versions = new NameVersions({
+    ...other,
+    ...{ book, store, quotaBytes: 0, clock: Date, log: silentLog, holder: {} as never },
+    readers: { neededUntil: () => 0 },
+    pinAdd: (cid, pin) => other.files.pinAdd(cid, pin),
+  })
+  const follow = { sizeBytesMax: 1_500, peers: [], name: '' }
+  for (let version = 1; version <= 2; version++) {
+    const record = await book.putName(publisher.orderOf(await publish(publisher))!, { follow })
+    await versions.take(record, { signal: new AbortController().signal })
+    await versions.retireOld(record)
+  }
+  expect(store.get).toHaveBeenCalled()
+  store.get.mockClear()
+  await versions.retireOld(book.names()[0]!)
+  expect(store.get).not.toHaveBeenCalled()
 })
 
 test('a survey ignores a newer order that has the same CID under another label', async () => {

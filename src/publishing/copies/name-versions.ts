@@ -43,6 +43,8 @@ export class NameVersions {
   readonly #components: NameVersionsComponents
   /** The monotonic time at which each version was found to be replaced. */
   readonly #replacedMs = new WeakMap<CopyOrder, number>()
+  /** The limit and the versions that last fitted into it, so that an idle node reads no manifests. */
+  readonly #fitting = new WeakMap<NameRecord, string>()
 
   constructor(components: NameVersionsComponents) {
     this.#components = components
@@ -168,12 +170,15 @@ export class NameVersions {
       (declaredBytes <= limitBytes && kept.length <= ENDED_VERSIONS_MAX + 1)
     )
       return
+    const state = () => `${limitBytes} ${kept.map(({ order }) => formatCid(order.cid))}`
+    if (this.#fitting.get(record) === state()) return
     const tally = new BlockTally(store)
     while (
       kept.length > 1 &&
       (await tally.count(kept.map(({ order }) => order.cid))) > totalBytesMax
     )
       await this.#drop(kept.pop()!, 'the newer versions need its space')
+    this.#fitting.set(record, state())
   }
 
   async #drop(version: OrderRecord, reason: string): Promise<void> {
