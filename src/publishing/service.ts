@@ -90,9 +90,10 @@ import {
   type References,
 } from '../store/index.js'
 import type { PublicationName } from './copies/codec.js'
-import type { CopyKeeper, WithdrawalReport } from './copies/keeper.js'
+import type { CopyKeeper } from './copies/keeper.js'
 import type { FollowRequest } from './copies/names.js'
 import { idOfName } from './copies/order-book.js'
+import type { WithdrawalReport } from './copies/withdrawal-report.js'
 import type { PrivacyGuard } from './privacy-guard.js'
 import { Publisher } from './publish.js'
 import { storedBlocks } from './stored-blocks.js'

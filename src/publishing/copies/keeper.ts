@@ -17,7 +17,6 @@ import {
   type AbortOptions,
   type Clock,
   DAY_MS,
-  Deadline,
   type DpsError,
   MINUTE_MS,
   PacedWorker,
@@ -56,6 +55,8 @@ import { type CopyFacts, planCopies, provenCopies } from './plan.js'
 import { OrderRecovery, type OrderRecoveryComponents } from './recovery.js'
 import { SilentPeers } from './silent-peers.js'
 import { COPIES_PROTOCOL, CopySurvey, METHOD, type SurveyComponents } from './survey.js'
+import { holdersForTicket } from './ticket-holders.js'
+import { type WithdrawalReport, watchWithdrawal } from './withdrawal-report.js'
 
 /** Age at which the publisher renews an order. */
 const RENEW_MS = DAY_MS
@@ -73,9 +74,6 @@ const FIRST_RETRY_MAX_MS = 10 * MINUTE_MS
 const REASSERTIONS_MAX = 3
 /** A silent peer delays every lookup in the DHT, so surveys make none for this long after a timeout. */
 const SLOW_DHT_PAUSE_MS = MINUTE_MS
-const TICKET_HOLDERS_MAX = 3
-/** How long a person waits for the holders to confirm a withdrawal. */
-const WITHDRAWAL_WAIT_MS = 5_000
 const FAILED_PEERS_MAX = 1_000
 /** Each check may read several chunks. */
 const IN_FLIGHT_PER_PEER_MAX = 4
@@ -113,13 +111,6 @@ interface SurveyScope {
   arrived: Iterable<string>
   /** Whether it searches for other peers if there are too few copies. */
   searches: boolean
-}
-
-/** What other peers have responded to a withdrawal. See `PinRemoveResponse`. */
-export interface WithdrawalReport {
-  stoppedHolders: string[]
-  servingHolders: string[]
-  unreachedHolders: string[]
 }
 
 /** The state of one order in this run of the node. */
@@ -344,41 +335,11 @@ export class CopyKeeper implements Part {
     return true
   }
 
-  /**
-   * Notes who holds this node's publication, before it is withdrawn. The returned function then shows
-   * the withdrawal to them and to the connected peers, and reports their responses.
-   */
+  /** Calls {@link watchWithdrawal} for this node's own orders of a CID. */
   watchWithdrawal(cid: CID): (options: AbortOptions) => Promise<WithdrawalReport> {
     const isOwn = ({ order }: OrderRecord) => order.publisher === this.#components.peerId
-    const before = this.#book
-      .list(cid)
-      .filter((record) => isOwn(record) && !record.order.isEnded)
-      .map((record) => ({ record, holders: [...record.holders.keys()] }))
-    return async ({ signal }) => {
-      const ended = before.filter(({ record }) => record.order.isEnded)
-      const known = new Set(ended.flatMap(({ holders }) => holders))
-      const reached = new Set<string>()
-      const serving = new Set<string>()
-      const deadline = new Deadline(WITHDRAWAL_WAIT_MS, { signal })
-      try {
-        // One at a time, so that only the last response counts if several orders kept the copy.
-        for (const { record, holders } of this.#calls === undefined ? [] : ended) {
-          const survey = this.#newSurvey(record.order, holders, deadline.signal)
-          for (const peerId of await survey.showOrder([...holders, ...survey.nearest()])) {
-            reached.add(peerId)
-            if (survey.serving.has(peerId)) serving.add(peerId)
-            else if (holders.includes(peerId)) serving.delete(peerId)
-          }
-        }
-      } finally {
-        deadline.clear()
-      }
-      return {
-        stoppedHolders: [...known].filter((id) => reached.has(id) && !serving.has(id)),
-        servingHolders: [...serving],
-        unreachedHolders: [...known].filter((id) => !reached.has(id)),
-      }
-    }
+    const newSurvey = this.#calls && this.#newSurvey.bind(this)
+    return watchWithdrawal(this.#book.list(cid).filter(isOwn), newSurvey)
   }
 
   /** Lists the publications that this node has learned back, and has not pinned again yet. */
@@ -411,22 +372,7 @@ export class CopyKeeper implements Part {
   reachableHolders(cid: CID): HolderOfRoot[] {
     const host = this.#components.swarm?.host
     const { holders } = this.describe(cid)
-    if (host === undefined || holders.length === 0) return []
-    const [peers, known] = [host.peers(), host.known()]
-    return holders
-      .filter(({ confirmedAtMs }) => confirmedAtMs !== undefined)
-      .sort((a, b) => Number(b.where !== '') - Number(a.where !== ''))
-      .map(({ peerId }) => {
-        const isIt = (peer: { peerId: string }) => peer.peerId === peerId
-        const peer = peers.find(isIt)
-        // The remote port of an inbound connection is not one that the peer listens on.
-        const dialled =
-          peer?.direction === 'outbound' ? [peer.addr.replace(`/p2p/${peerId}`, '')] : []
-        const others = [...host.addrsFor(peerId, host.peerId), ...(known.find(isIt)?.addrs ?? [])]
-        return { cid: formatCid(cid), peerId, addrs: [...new Set([...dialled, ...others])] }
-      })
-      .filter(({ addrs }) => addrs.length > 0)
-      .slice(0, TICKET_HOLDERS_MAX)
+    return host === undefined || holders.length === 0 ? [] : holdersForTicket(cid, holders, host)
   }
 
   /**

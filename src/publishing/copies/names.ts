@@ -9,7 +9,6 @@ import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   checkNameLabel,
-  childController,
   DAY_MS,
   DpsError,
   delay,
@@ -19,7 +18,6 @@ import {
   MINUTE_MS,
   PacedWorker,
   RunningOperations,
-  SerialQueue,
   streamEvents,
   systemTime,
   toDpsError,
@@ -41,6 +39,7 @@ import {
   sequenceAfter,
   termsOfMove,
 } from './name-plan.js'
+import { moved, NameProgress } from './name-progress.js'
 import {
   endOfName,
   type NameResolution,
@@ -109,25 +108,6 @@ export interface KeptNamesComponents extends Omit<NameVersionsComponents, 'reade
   sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
   /** Called with the record of the newest version whenever it may be new. */
   onVersion(record: OrderRecord): void
-}
-
-/** The state of one name in this run of the node. Its times are monotonic. */
-class NameProgress {
-  /** Serialises the changes to the name's pins. */
-  readonly queue = new SerialQueue()
-  updateMs = 0
-  isUpdating = false
-  waitingCommands = 0
-  searchMs = 0
-  searches = 0
-  /** What a person has last asked for. Any order that turns up afterwards was signed before it. */
-  intent: { terms: NameTerms; sequence: number; reassertions: number } | undefined
-  /** The state that the other peers were last told about. */
-  told = ''
-  /** The running transfer. It is aborted if the name moves elsewhere or ends. */
-  transfer: { cid: CID; abort(reason: DpsError): void; isOffered: boolean } | undefined
-  /** Why the version with this CID could not be taken, and when to try again. */
-  failure: { cid: CID; error: DpsError; count: number; atMs: number; retryMs: number } | undefined
 }
 
 /** Moves and ends this node's names, and keeps the names of others up to date. */
@@ -231,7 +211,7 @@ export class KeptNames {
     const name = { publisher, label: wish.label }
     return this.#running.run(options.signal, async (signal) => {
       const found = await this.#askFirst(name, signal)
-      return await this.#interrupting(name, async () => {
+      return await this.#progressOf(name).interrupting(async () => {
         signal.throwIfAborted()
         const own = book.name(name)?.order
         const previous = (found?.order?.sequence ?? 0) > (own?.sequence ?? 0) ? found!.order : own
@@ -269,7 +249,7 @@ export class KeptNames {
         )
       const found = (await this.#resolve(name, { signal, peers, ...(timeoutMs && { timeoutMs }) }))!
       if (found.order === undefined) throw unknown(found.publisher)
-      await this.#interrupting(name, async () => {
+      await this.#progressOf(name).interrupting(async () => {
         const isNew = book.name(name) === undefined
         const record = await book.putName(found.order!, { isUnpinned: true })
         const { isUnpinned, follow: earlier } = record
@@ -311,7 +291,7 @@ export class KeptNames {
       if (endOfName(order, this.#components.clock.now()) !== undefined)
         throw new DpsError('NOT_FOUND', 'this name has ended, so there is nothing to follow')
       try {
-        return await this.#transfer(order, signal, (signal) =>
+        return await this.#progressOf(order).transferring(order.cid, signal, (signal) =>
           this.#versions.take(record, { signal, onEvent }),
         )
       } catch (error) {
@@ -377,7 +357,7 @@ export class KeptNames {
   /** Ends this node's name or stops following another one, and unpins all of its versions. */
   unpin(record: NameRecord): Promise<NamePin> {
     const { book, peerId, clock } = this.#components
-    return this.#interrupting(record.order, async () => {
+    return this.#progressOf(record.order).interrupting(async () => {
       const { order } = record
       const { named } = await this.#describe(record)
       if (order.publisher === peerId) {
@@ -417,7 +397,9 @@ export class KeptNames {
     return await this.#progressOf(order).queue.run(async () => {
       signal.throwIfAborted()
       if (record.follow !== undefined) await this.#update(record, signal)
-      return await this.#transfer(order, signal, store).finally(() => this.#updateIn(record, 0))
+      return await this.#progressOf(order)
+        .transferring(order.cid, signal, store)
+        .finally(() => this.#updateIn(record, 0))
     })
   }
 
@@ -572,7 +554,7 @@ export class KeptNames {
       return this.#updateIn(record, retryMs - performance.now())
     let transfer: NameProgress['transfer']
     try {
-      await this.#transfer(order, signal, (signal) => {
+      await this.#progressOf(order).transferring(order.cid, signal, (signal) => {
         transfer = progress.transfer
         const take = () => this.#versions.take(record, { signal })
         return isHere ? take() : inTurn(this.#fetches, signal, take)
@@ -597,41 +579,6 @@ export class KeptNames {
       )
       this.#updateIn(record, pauseMs)
     }
-  }
-
-  async #transfer<T>(
-    order: CopyOrder,
-    outer: AbortSignal,
-    work: (signal: AbortSignal) => Promise<T>,
-  ): Promise<T> {
-    const progress = this.#progressOf(order)
-    const controller = childController(outer)
-    progress.transfer = {
-      cid: order.cid,
-      abort: (reason) => controller.abort(reason),
-      isOffered: false,
-    }
-    try {
-      if (progress.waitingCommands > 0) throw moved()
-      return await work(controller.signal)
-    } finally {
-      progress.transfer = undefined
-      controller.dispose()
-    }
-  }
-
-  /** Runs a person's command for a name, without waiting for a transfer to finish. */
-  #interrupting<T>(
-    name: Pick<CopyOrder, 'publisher' | 'label'>,
-    work: () => Promise<T>,
-  ): Promise<T> {
-    const progress = this.#progressOf(name)
-    progress.waitingCommands++
-    progress.transfer?.abort(moved())
-    return progress.queue.run(() => {
-      progress.waitingCommands--
-      return work()
-    })
   }
 
   #failureOf({ order }: NameRecord): NameProgress['failure'] {
@@ -785,10 +732,6 @@ function inTurn(limit: Limit, signal: AbortSignal, work: () => Promise<void>): P
     }
     limit.run(run).then(resolve, reject)
   })
-}
-
-function moved(): DpsError {
-  return new DpsError('CANCELLED', 'the name has been changed or unpinned meanwhile')
 }
 
 function unknown(publisher: NameResolution['publisher']): DpsError {

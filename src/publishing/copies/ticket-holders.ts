@@ -1,0 +1,30 @@
+/** Chooses the holders that a ticket names besides the publisher. */
+import type { CID } from 'multiformats/cid'
+import { formatCid } from '../../content/index.js'
+import type { CopyResult, HolderOfRoot } from '../../ingest/index.js'
+import type { Host } from '../../network/index.js'
+
+const TICKET_HOLDERS_MAX = 3
+
+/** Returns a few of the proven holders whose addresses are known, the connected ones first. */
+export function holdersForTicket(
+  cid: CID,
+  holders: CopyResult[],
+  host: Pick<Host, 'peerId' | 'peers' | 'known' | 'addrsFor'>,
+): HolderOfRoot[] {
+  const [peers, known] = [host.peers(), host.known()]
+  return holders
+    .filter(({ confirmedAtMs }) => confirmedAtMs !== undefined)
+    .sort((a, b) => Number(b.where !== '') - Number(a.where !== ''))
+    .map(({ peerId }) => {
+      const isIt = (peer: { peerId: string }) => peer.peerId === peerId
+      const peer = peers.find(isIt)
+      // The remote port of an inbound connection is not one that the peer listens on.
+      const dialled =
+        peer?.direction === 'outbound' ? [peer.addr.replace(`/p2p/${peerId}`, '')] : []
+      const others = [...host.addrsFor(peerId, host.peerId), ...(known.find(isIt)?.addrs ?? [])]
+      return { cid: formatCid(cid), peerId, addrs: [...new Set([...dialled, ...others])] }
+    })
+    .filter(({ addrs }) => addrs.length > 0)
+    .slice(0, TICKET_HOLDERS_MAX)
+}
