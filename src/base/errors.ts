@@ -57,6 +57,11 @@ const ERROR_REASONS = {
   /** The node can't listen on a port, because another program is using it. */
   PORT_IN_USE: 'local',
   /**
+   * The drive's files have left a disk that is being retired, but some of its pins can't be moved.
+   * Retry with `mayLeavePins` to give them up.
+   */
+  PINS_NOT_MOVED: 'local',
+  /**
    * Stored data or a peer uses a different format version than this program. The data is not
    * damaged, and nothing was changed.
    */
@@ -117,6 +122,7 @@ const ERROR_REASONS = {
  * - NODE_UNREACHABLE: the node refused or closed the connection. The call may have taken effect
  * - NODE_STOPPING: the node cancelled the call because it is shutting down
  * - NEEDS_UPLOAD: the node can't read this local path. Upload the data instead
+ * - PINS_NOT_MOVED: the drive's files have left a disk that is being retired, but some pins can't
  * - OTHER_FORMAT: stored data or a peer uses a different format version. Nothing was changed
  * - DISK_FULL, QUOTA_EXCEEDED: a disk is full, or a folder's quota would be exceeded
  * - READ_ONLY_FOLDER: the change would affect a folder that is read-only for the caller

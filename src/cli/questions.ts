@@ -96,14 +96,20 @@ export async function isConfirmed(context: CommandContext, question: string): Pr
  * @param force true if the user passed `--force`, in which case the warning is printed without a
  *   prompt
  * @param hint explains how to proceed without a terminal
+ * @param outcome describes the state after a refusal
  * @throws FAILED_PRECONDITION unless the user confirms
  */
 export async function confirmLoss(
   context: CommandContext,
-  { warning, force, hint }: { warning: string; force: boolean; hint: string },
+  {
+    warning,
+    force,
+    hint,
+    outcome = 'nothing was changed',
+  }: { warning: string; force: boolean; hint: string; outcome?: string },
 ): Promise<void> {
   if (force) context.noteAsIs(`warning: ${warning}`)
   else if (!(await isConfirmed(context, `${warning}\ncontinue?`))) {
-    throw new DpsError('FAILED_PRECONDITION', warning, { hint: `nothing was changed; ${hint}` })
+    throw new DpsError('FAILED_PRECONDITION', warning, { hint: `${outcome}; ${hint}` })
   }
 }

@@ -299,11 +299,12 @@ export interface DiskControl {
   /** Moves all chunks off a disk, yielding progress until the disk is empty. */
   retire(
     disk: string,
-    call?: CallOptions & { mustBeOpen?: boolean },
+    call?: CallOptions & { mustBeOpen?: boolean; mayLeavePins?: boolean },
   ): AsyncIterable<{
     path: string
     movedBytes: number
     isEmpty: boolean
+    hasLeftPins?: boolean
     folderVaults?: string[]
     change?: CapacityChange
   }>

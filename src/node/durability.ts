@@ -274,6 +274,7 @@ export function durabilityPlane(
   })
   const verifier: Verifier = new Verifier({
     store,
+    copies: store.copies,
     references,
     refetch: refetcher({
       repairSlice: paths.repairSlice,

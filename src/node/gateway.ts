@@ -213,8 +213,10 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         const usable = policies.additionalBytes(peerId, disk.leftBytes, call).catch(() => undefined)
         return { disk, usableBytes: await usable }
       },
-      retire: (disk: string, call?: CallOptions & { mustBeOpen?: boolean }) =>
-        retireDisk({ disks, protectedDisks, balancer, collector, state, peerId }, disk, call),
+      retire: (
+        disk: string,
+        call?: CallOptions & { mustBeOpen?: boolean; mayLeavePins?: boolean },
+      ) => retireDisk({ disks, protectedDisks, balancer, collector, state, peerId }, disk, call),
     },
   }
   const { certificate, key } = settings.api

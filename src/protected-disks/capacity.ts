@@ -127,6 +127,17 @@ export function changeOf(before: CapacityInput, after: CapacityInput): CapacityC
   }
 }
 
+/** Takes the space for more pins from the disks, in proportion to their free space. */
+export function withPins(input: CapacityInput, pinBytes: number): CapacityInput {
+  const allFreeBytes = input.disks.reduce((sum, { freeBytes }) => sum + freeBytes, 0)
+  const share = Math.min(1, pinBytes / Math.max(1, allFreeBytes))
+  const disks = input.disks.map(({ path, totalBytes, freeBytes }) => {
+    const bytes = Math.floor(freeBytes * share)
+    return { path, totalBytes: totalBytes - bytes, freeBytes: freeBytes - bytes }
+  })
+  return { ...input, disks }
+}
+
 function filesBytesOf({ groups }: CapacityInput): number {
   return groups.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }

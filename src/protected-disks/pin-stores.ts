@@ -13,6 +13,7 @@ import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   batches,
+  DpsError,
   HOUR_MS,
   MINUTE_MS,
   PacedWorker,
@@ -48,7 +49,8 @@ export interface PinDisk {
   /** Peer id of the disk's member. */
   peerId: string
   path: string
-  state: 'ok' | 'retiring' | 'failed'
+  /** A disk that is being retired is `drained` once the drive's files have left it. */
+  state: 'ok' | 'retiring' | 'drained' | 'failed'
   /** The space that the member uses and its capacity, in bytes. Both are 0 if it has not reported. */
   usedBytes: number
   totalBytes: number
@@ -68,7 +70,7 @@ export function spaceForDrive(
   diskBytes: number,
 ): SharedSpace {
   const { usedBytes = 0, limitBytes = 0 } = disks.find((each) => each.peerId === peerId) ?? {}
-  const others = disks.filter((each) => each.peerId !== peerId)
+  const others = disks.filter((each) => each.peerId !== peerId && each.state !== 'drained')
   // Each of only two disks already has a copy of every file.
   const repairBytes =
     others.length < 2 ? 0 : Math.max(...others.map((each) => each.usedBytes)) / others.length
@@ -167,14 +169,21 @@ export class PinStores {
    * Moves the pins on a disk that is being retired to the other disks, and erases its store. Yields
    * the number of bytes moved so far.
    *
-   * @throws the errors of `Disks.retire`
+   * @throws an error with the reason PINS_NOT_MOVED if the store can't be emptied. It then stays
    */
   async *empty(peerId: string, options: AbortOptions): AsyncGenerator<number> {
     const { disks } = this.#components
     const store = disks.pinStores().find(({ member }) => member === peerId)
     if (store === undefined) return
-    for await (const { movedBytes } of disks.retire(store.id, { ...options, mustBeOpen: true }))
-      yield movedBytes
+    try {
+      for await (const { movedBytes } of disks.retire(store.id, { ...options, mustBeOpen: true }))
+        yield movedBytes
+    } catch (cause) {
+      options.signal?.throwIfAborted()
+      const { code, message } = toDpsError(cause)
+      const what = `the drive's files were moved, but some pins were not (${message})`
+      throw new DpsError(code, what, { cause, reason: 'PINS_NOT_MOVED' })
+    }
     await rmdir(store.path).catch(() => {})
   }
 
@@ -188,7 +197,9 @@ export class PinStores {
 
   /** Returns the disks that take new pins, in order of preference. */
   async #groups(): Promise<DiskGroup[]> {
-    const staying = this.#components.protectedDisks().filter(({ state }) => state !== 'retiring')
+    const staying = this.#components
+      .protectedDisks()
+      .filter(({ state }) => state === 'ok' || state === 'failed')
     const view = staying.length === 0 ? undefined : await this.#components.state()
     if (view === undefined || readFeatureLevel(view) < PIN_STORES_LEVEL) return ['own']
     const { kind, draining } = readNode(view, this.#peerId) ?? {}

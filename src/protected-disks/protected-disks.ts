@@ -85,6 +85,7 @@ import {
   otherMachines,
   type Room,
   storesFiles,
+  withPins,
 } from './capacity.js'
 import {
   checkFileSystem,
@@ -204,6 +205,11 @@ export class ProtectedDisks {
   #list: DiskListContent = { disks: [] }
   /** The disk that is being retired. It is already excluded from the layout. */
   #retiring: ProtectedDisk | undefined
+  /**
+   * What is being moved off that disk. A retirement is `paused` while a person decides about pins
+   * that can't be moved, so that the drive's files don't return to the disk in the meantime.
+   */
+  #retireStep: 'files' | 'pins' | 'paused' = 'files'
   #hostDrives: readonly string[] = []
   /** The error from the worker's last step, if that step failed. */
   #failure: DpsError | undefined
@@ -382,7 +388,8 @@ export class ProtectedDisks {
       const { usedBytes, capacityBytes: totalBytes } = this.#infoOf(disk)
       const isPresent = this.#components.offline || this.#runningOn(disk)?.peerId === peerId
       const isWorking = Boolean(isPresent) && this.#problemOf(disk) === undefined
-      const state = disk === this.#retiring ? 'retiring' : isWorking ? 'ok' : 'failed'
+      const leaving = this.#retireStep === 'files' ? 'retiring' : 'drained'
+      const state = disk === this.#retiring ? leaving : isWorking ? 'ok' : 'failed'
       return { peerId, path, state, usedBytes, totalBytes, limitBytes: capacityBytes }
     })
     const none = { state: 'failed', usedBytes: 0, totalBytes: 0, limitBytes: 0 } as const
@@ -610,6 +617,7 @@ export class ProtectedDisks {
     return this.#commands.run(async () => {
       const { added, before } = await this.#plan(folders, capacityBytes, options)
       for (const { path } of added) await markFolder(path, this.#peerId)
+      if (this.#retireStep === 'paused') this.#endRetirement()
       const kept = this.#list.disks.filter(({ path }) => added.every((disk) => disk.path !== path))
       // The first layout may replace the built-in default policy.
       const first = !this.isActive && {
@@ -820,8 +828,8 @@ export class ProtectedDisks {
   }
 
   /**
-   * Moves a protected disk's files to the other disks, and then erases it. A disk that is not
-   * working is removed without being drained or erased. Yields the number of bytes moved so far,
+   * Moves a protected disk's files, and then its pins, to the other disks, and erases it. A disk that
+   * is not working is removed without being drained or erased. Yields the number of bytes moved so far,
    * and for a working disk first the change of capacity.
    *
    * @param name a path or id that {@link has} accepts
@@ -829,12 +837,14 @@ export class ProtectedDisks {
    * @throws FAILED_PRECONDITION during a conversion or another retirement, or if `mustBeOpen` is set
    *   and the disk is not working
    * @throws UNAVAILABLE without a quorum
+   * @throws an error with the reason PINS_NOT_MOVED, unless `mayLeavePins` is set. The disk then
+   *   stays drained until the next change of the disks, or a restart
    */
   async *retire(
     name: string,
-    { mustBeOpen, ...options }: RetireOptions = {},
+    { mustBeOpen, mayLeavePins, ...options }: RetireOptions = {},
   ): AsyncGenerator<RetireProgress & { change?: CapacityChange }> {
-    const { cluster, runtime } = this.#components
+    const { cluster, runtime, pins } = this.#components
     const { disk, peerId, path } = this.#find(name)!
     if (runtime === undefined) await this.#checkNode(options)
     await cluster.metadata.read(options)
@@ -844,35 +854,56 @@ export class ProtectedDisks {
     const isMember = this.#records().some((record) => record.peerId === peerId)
     // Only for a cluster member can we verify that the other disks have all of its files.
     const isBusy = isWorking && (!isMember || (await this.#legacyDisks(options)).length > 0)
-    if (this.#retiring !== undefined || isBusy) {
+    const paused = this.#retireStep === 'paused' ? this.#retiring : undefined
+    if (this.#retiring !== paused || isBusy) {
       throw new DpsError('FAILED_PRECONDITION', 'the disks are still being set up or changed', {
         hint: 'wait for that to finish; see: dps-node status',
       })
     }
     this.#retiring = disk
-    let movedBytes = 0
+    this.#retireStep = 'files'
+    let [movedBytes, hasLeftPins, isPaused] = [0, false, false]
     try {
       if (isWorking) {
+        // The space check counts on every other disk.
+        if (paused && paused.peerId !== peerId)
+          await this.#setDraining(paused.peerId!, false, options)
         const before = await this.#capacityInput(options)
         const after = { ...before, disks: before.disks.filter((each) => each.path !== path) }
         const isRewritten =
           schemeText(capacityOf(after).scheme) !== schemeText(before.policyOf(DEFAULT_POLICY))
         checkSpace(after, isRewritten ? 'rewrite' : 'move')
-        yield { path, movedBytes, isEmpty: false, change: changeOf(before, after) }
-        for await (movedBytes of this.#components.pins.empty(peerId!, options))
+        // The check leaves out the pins, because they get only the space that the drive can spare.
+        const pinBytes = (await pins.usedBytes(options)).get(peerId!) ?? 0
+        const { usableBytes: afterBytes } = capacityOf(withPins(after, pinBytes))
+        yield {
+          path,
+          movedBytes,
+          isEmpty: false,
+          change: { ...changeOf(before, after), afterBytes },
+        }
+        for await (movedBytes of this.#empty(peerId!, options))
           yield { path, movedBytes, isEmpty: false }
-        const pinnedBytes = movedBytes
-        for await (const bytes of this.#empty(peerId!, options)) {
-          movedBytes = pinnedBytes + bytes
-          yield { path, movedBytes, isEmpty: false }
+        this.#retireStep = 'pins'
+        const filesBytes = movedBytes
+        try {
+          for await (const bytes of pins.empty(peerId!, options)) {
+            movedBytes = filesBytes + bytes
+            yield { path, movedBytes, isEmpty: false }
+          }
+        } catch (err) {
+          hasLeftPins = toDpsError(err).reason === 'PINS_NOT_MOVED'
+          isPaused = hasLeftPins && !mayLeavePins
+          if (!hasLeftPins || isPaused) throw err
+          this.#log.warn({ err, disk: path }, 'gave up the pins on a retired disk')
         }
       }
       if (isMember)
         await cluster.remove(peerId!, { ...options, force: !isWorking, revocation: 'invitations' })
       await this.#forget({ disk, peerId }, { needsLayout: true })
     } finally {
-      this.#retiring = undefined
-      this.worker.wake()
+      if (isPaused) this.#retireStep = 'paused'
+      else this.#endRetirement()
     }
     const reason = isWorking
       ? 'the other disks have confirmed all of its files'
@@ -882,7 +913,13 @@ export class ProtectedDisks {
       isWorking ? 'erasing a retired disk' : 'removed a disk without erasing it',
     )
     if (isWorking) await eraseFolder(path)
-    yield { path, movedBytes, isEmpty: true }
+    yield { path, movedBytes, isEmpty: true, hasLeftPins }
+  }
+
+  #endRetirement(): void {
+    this.#retiring = undefined
+    this.#retireStep = 'files'
+    this.worker.wake()
   }
 
   /** Removes a disk from the list and stops its process, without changing anything on the disk. */

@@ -130,6 +130,21 @@ describe('holders fetch their missing data', () => {
     expect(await lostFiles()).toBe(0)
   })
 
+  test('a file that no member has is completed from a pin store', async () => {
+    const { it, other: pinStore } = await wiped((process) => put(process, '/large', 3))
+    // Like `JoinedChunkStore.copies`, it reads the chunks of pins, but doesn't count them.
+    const get = it.store.get.bind(it.store)
+    it.store.get = async (digest) => (await get(digest)) ?? pinStore.get(digest)
+    for (const { digest, kind } of await collect(pinStore.list()))
+      if (kind === 'manifest') await it.store.put([{ digest, ...(await pinStore.get(digest))! }])
+    const node = await it.start()
+    await node.references.incomplete.addAll(node.references.placed())
+    await eventually('it has all', async () => {
+      const { chunks } = await it.store.stats()
+      return chunks === (await pinStore.stats()).chunks && (await isComplete(node))
+    })
+  })
+
   test('a node that is stopped during a fetch resumes with the rest', async () => {
     const { it, other } = await wiped((process) => put(process, '/large', 20))
     it.members.push(other)

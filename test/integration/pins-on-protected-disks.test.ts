@@ -1,6 +1,6 @@
 // @module-tag full
 /** The pins of a server with protected disks use those disks, and not its small system disk. */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { publish } from '../support/commands.js'
@@ -133,6 +133,33 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     for (const each of [cid, stored]) await server.ok(['pin', 'rm', each])
     await server.ok(['gc', '--all'], PATIENT)
     expect(pinBytes(...disks)).toBeLessThan(20 * MIB)
+  })
+
+  test("a retirement moves the drive's files first, and asks before it gives up unreadable pins", async () => {
+    const { disks, server, protect } = await setUp(3)
+    await protect()
+    const files = new Files()
+    await files.put(server, 8 * MIB)
+    await publish(server, [await fileOf(70 * MIB, 1)])
+    await server.stop()
+    const { folder } = fullestOf(disks)
+    const chunks = join(folder, 'pins', 'chunks')
+    const [table] = readdirSync(chunks, { recursive: true, encoding: 'utf8' })
+      .map((name) => join(chunks, name))
+      .toSorted((a, b) => statSync(b).size - statSync(a).size)
+    const bytes = readFileSync(table!)
+    writeFileSync(table!, bytes.fill(0, bytes.length >> 1, (bytes.length >> 1) + 64))
+    await server.start()
+    await untilStatus(server, /^The drive can tolerate the loss of 1 disk/)
+
+    const refused = await server.run(['disk', 'retire', folder], PATIENT)
+    expect(refused.stderr).toContain("the drive's files were moved, but some pins were not")
+    expect((await server.ok(['disk', 'ls'])).stdout).toContain('retiring')
+    const forced = await server.ok(['disk', 'retire', folder, '--force'], PATIENT)
+    expect(forced.stdout).toContain('without moving all pins')
+    expect(readdirSync(folder)).toEqual(['pins'])
+    await untilStatus(server, /the pin \w+ is incomplete/)
+    await files.check(server)
   })
 
   test('pins leave space for the drive, and a hung disk does not stop it', async () => {

@@ -1,10 +1,22 @@
 // @module-tag slow
 import { mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
-import { type PinDisk, spaceForDrive } from '../../src/protected-disks/pin-stores.js'
+import { expect, test, vi } from 'vitest'
+import { DpsError, systemRandom } from '../../src/base/index.js'
+import { cidOf } from '../../src/content/index.js'
+import { Verifier, type VerifierComponents } from '../../src/healing/checks/verifier.js'
+import { silentLog } from '../../src/observability/index.js'
+import { type CapacityInput, withPins } from '../../src/protected-disks/capacity.js'
+import {
+  type PinDisk,
+  PinStores,
+  type PinStoresComponents,
+  spaceForDrive,
+} from '../../src/protected-disks/pin-stores.js'
 import { Salvage } from '../../src/recovery/salvage.js'
+import type { ChunkCollectOptions } from '../../src/store/chunks/chunk-store.js'
 import { DataDir, type DiskGroup, type Disks, relistDisks } from '../../src/store/index.js'
+import { JoinedChunkStore, type JoinedDisk } from '../../src/store/multi-disk/joined-chunk-store.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
 import { MIB } from '../support/data.js'
 import { tempDir } from '../support/temp.js'
@@ -66,6 +78,34 @@ test("pin stores: a pin's chunk repairs the node's corrupt copy, instead of hidi
   expect(await store.copies.has([chunk.digest])).toEqual([true])
 })
 
+test('pin stores: verify finds a placed chunk that only they have, and repairs it from there', async () => {
+  const { store } = await host()
+  const [placed, pinned] = [randomChunk(), randomChunk()]
+  await store.pins.put([placed, pinned])
+  const roots = [
+    { cid: cidOf('chunk', placed.digest), reason: 'placed', name: '', isPublic: false },
+    { cid: cidOf('chunk', pinned.digest), reason: 'pinned', name: '', isPublic: false },
+  ]
+  const references = {
+    keptRoots: () => roots,
+    keptAmong: async () => roots,
+    settle: async () => {},
+    areReferenced: async (digests: unknown[]) => digests.map(() => true),
+  }
+  const refetch = () => Promise.reject(new Error('no peer has it'))
+  const verifier = new Verifier({
+    store,
+    copies: store.copies,
+    references,
+    refetch,
+  } as unknown as VerifierComponents)
+  const found = async (repair: boolean) =>
+    (await all(verifier.verify({ repair }))).filter(({ type }) => type === 'damaged')
+  expect(await found(false)).toMatchObject([{ repaired: false }])
+  expect(await found(true)).toMatchObject([{ repaired: true }])
+  expect(await store.copies.has([placed.digest, pinned.digest])).toEqual([true, false])
+})
+
 test("pin stores: their loss fails the pins that were being written, but not the drive's writes", async () => {
   const { store, disks } = await host()
   await store.pins.put([randomChunk()])
@@ -94,6 +134,91 @@ test('pin stores: a retired one moves to the others, and not to the system disk'
   await all(disks.retire(paths[0]))
   expect(await store.has(digests)).not.toContain(false)
   expect(await store.copies.has(digests)).not.toContain(true)
+})
+
+test.each(['do not fit', 'are unreadable'])(
+  'pin stores: a retirement reports pins that %s, and keeps them',
+  async (fault) => {
+    const { store, disks } = await host()
+    const digests = await pinSome(disks)
+    const components = { disks, log: silentLog, protectedDisks: () => [] }
+    const pins = new PinStores(components as unknown as PinStoresComponents, {
+      peerId: OWNER.peerId,
+      isOffline: false,
+    })
+    store.groupsForPins = async () => ['pins']
+    const [holder] = await store.disksOf(digests)
+    const index = disks.checked().findIndex((each) => each.store === holder) - 1
+    if (fault === 'do not fit') disks.spaceBeside = () => ({ keptBytes: 2 ** 50, capacityBytes: 0 })
+    else {
+      const get = holder!.get.bind(holder)
+      holder!.get = async (digest) =>
+        Buffer.compare(digest, digests[0]!) ? get(digest) : undefined
+    }
+    await expect(all(pins.empty(`member${index}`, {}))).rejects.toMatchObject({
+      reason: 'PINS_NOT_MOVED',
+    })
+    expect(await store.has(digests)).not.toContain(false)
+  },
+)
+
+test('pin stores: the capacity after a retirement leaves out the moved pins', () => {
+  const disks = [300, 100].map((freeBytes) => ({ path: '', totalBytes: 500, freeBytes }))
+  const totalsWith = (bytes: number) =>
+    withPins({ disks } as unknown as CapacityInput, bytes).disks.map(({ totalBytes }) => totalBytes)
+  expect([totalsWith(0), totalsWith(200), totalsWith(9000)]).toEqual([
+    [500, 500],
+    [350, 450],
+    [200, 400],
+  ])
+})
+
+/** A host with a pin store whose calls never return, and which counts as hung from the first one. */
+async function hostWithHungStore() {
+  const disks = await openDisks(tempDir())
+  const store = new JoinedChunkStore({ next: 1 }, systemRandom)
+  store.add({ store: disks.checked()[0]!.store as JoinedDisk['store'], takesNew: true })
+  const chunk = randomChunk()
+  await store.put([chunk])
+  await store.barrier()
+  const hang = vi.fn((..._: unknown[]) => new Promise(() => {}))
+  const listing = () => ({ [Symbol.asyncIterator]: () => ({ next: hang, return: hang }) })
+  const calls = { collect: hang, reclaim: hang, recount: hang, quarantine: hang, has: hang }
+  const listings = { list: listing, listStored: listing, corruptChunks: listing }
+  const problem = () =>
+    hang.mock.calls.length > 0 ? new DpsError('UNAVAILABLE', 'not responding') : undefined
+  store.add({
+    store: { ...calls, ...listings, problem } as unknown as JoinedDisk['store'],
+    takesNew: true,
+    ofPins: { hangAfterMs: 30, problem, probe: async () => {} },
+  })
+  return { store, digest: chunk.digest, hang }
+}
+
+test('pin stores: a hung one is skipped by garbage collection, and deletes nothing when it wakes', async () => {
+  const { store, digest, hang } = await hostWithHungStore()
+  const info = { digest, kind: 'chunk', sizeBytes: 1000, sequence: 1 } as const
+  const onSkippedDisk = vi.fn()
+  async function* candidates() {
+    yield digest
+  }
+  const freed = await store.collect(candidates(), { isGarbage: () => true, onSkippedDisk })
+  expect(freed.chunks).toBe(1)
+  expect(onSkippedDisk).toHaveBeenCalled()
+  expect((hang.mock.calls[0]![1] as ChunkCollectOptions).isGarbage(info)).toBe(false)
+})
+
+test.each<[string, (store: JoinedChunkStore, digest: Uint8Array) => Promise<unknown>]>([
+  ['reclaim', (store) => store.reclaim()],
+  ['recount', (store) => store.recount({ pace: async () => {} })],
+  ['quarantine', (store, digest) => store.quarantine(digest, 'a bad sector')],
+  ['list', (store) => all(store.list())],
+  ['listStored', (store) => all(store.listStored({ from: 0, to: 2 ** 40 }))],
+  ['corruptChunks', (store) => all(store.corruptChunks())],
+])('pin stores: a hung one does not hold up %s', async (_, call) => {
+  const { store, digest, hang } = await hostWithHungStore()
+  await call(store, digest)
+  expect(hang).toHaveBeenCalled()
 })
 
 test("pin stores: a missing one is not the node's problem, and is taken back elsewhere", async () => {
@@ -153,6 +278,8 @@ test('pin stores: the drive keeps its headroom, and the space to repair the full
   })
   expect(spaceForDrive(disks, '0', 5000 * MIB)).toEqual({ keptBytes: 700 * MIB, capacityBytes: 0 })
   expect(spaceForDrive(disks.slice(0, 2), '0', 5000 * MIB).keptBytes).toBe(500 * MIB)
+  const drained = { ...disks[2]!, state: 'drained' as const }
+  expect(spaceForDrive([...disks.slice(0, 2), drained], '0', 5000 * MIB).keptBytes).toBe(500 * MIB)
   disks[0]!.limitBytes = 5000 * MIB
   expect(spaceForDrive(disks, '0', 5000 * MIB).capacityBytes).toBe(4200 * MIB)
 })

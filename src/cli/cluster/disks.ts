@@ -1,7 +1,7 @@
 /** The `disk` commands, which list, add, protect and retire this node's disks. */
 import { basename, relative, resolve } from 'node:path'
 import type { CapacityChange, NodeDisk } from '../../api-protocol/index.js'
-import { DpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { hasUnknownSize } from '../output/disk-size.js'
@@ -130,7 +130,8 @@ function longCall({ signal }: CommandContext) {
 
 /**
  * Runs `disk retire`: moves all data off a disk and removes it. For a missing or failing disk, it
- * first asks the user to accept the loss of files that have no other copy.
+ * first asks the user to accept the loss of files that have no other copy. It also asks before it
+ * gives up pins that can't be moved.
  */
 export const diskRetire: CliCommand = async (context, [given], options) => {
   const { client } = await context.node()
@@ -153,11 +154,26 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
   context.progress.start('moving')
   // The disk may fail at any moment, and the user has not agreed to lose its files.
   const mustBeOpen = unread === undefined
-  for await (const event of client.disks.retireDisk({ disk, mustBeOpen }, { signal })) {
-    const { path, movedBytes, isEmpty, folderVaults } = event
-    change ??= event.change
-    if (event.change !== undefined && !context.json)
+  async function* events() {
+    try {
+      yield* client.disks.retireDisk({ disk, mustBeOpen }, { signal })
+    } catch (error) {
+      const { reason, message } = toDpsError(error)
+      if (reason !== 'PINS_NOT_MOVED') throw error
+      await confirmLoss(context, {
+        warning: `${shown(message)}. Without this disk, those pins will be incomplete, including any copies that you keep for friends`,
+        force: options.force === true,
+        outcome: 'the disk was not removed',
+        hint: 'add a disk, or repair or remove pins, and try again; to give up those pins: --force',
+      })
+      yield* client.disks.retireDisk({ disk, mustBeOpen, mayLeavePins: true }, { signal })
+    }
+  }
+  for await (const event of events()) {
+    const { path, movedBytes, isEmpty, hasLeftPins, folderVaults } = event
+    if (event.change !== undefined && change === undefined && !context.json)
       for (const line of describeChange(event.change).split('\n')) context.note(line)
+    change ??= event.change
     context.progress.update(movedBytes, 0)
     if (!isEmpty) continue
     const place = shown(tilde(path))
@@ -166,9 +182,14 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
         event: 'retired',
         path,
         movedBytes,
+        ...(hasLeftPins && { hasLeftPins }),
         ...vaultsField(folderVaults),
         ...changeField(change),
       })
+    else if (hasLeftPins)
+      context.line(
+        `retired ${place} without moving all pins, so its pins folder was not erased. To fetch them again, run: dps-node verify --repair`,
+      )
     else
       context.line(
         unread

@@ -234,7 +234,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'retire <disk>',
       "move everything from a disk to this node's other disks, and stop using it",
       'disk retire /mnt/old/dps',
-    ).option('--force', "don't ask for confirmation if the disk can't be read"),
+    ).option('--force', "don't ask for confirmation if files or pins can't be moved"),
     async () => (await disks()).diskRetire,
   )
   const balances = async () => await import('../cluster/balance.js')

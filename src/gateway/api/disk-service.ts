@@ -26,7 +26,8 @@ export function diskService(
     },
     retireDisk: {
       verb: 'manage',
-      run: ({ disk, mustBeOpen }, { options }) => disks.retire(disk, { ...options, mustBeOpen }),
+      run: ({ disk, mustBeOpen, mayLeavePins }, { options }) =>
+        disks.retire(disk, { ...options, mustBeOpen, mayLeavePins }),
     },
   }
 }

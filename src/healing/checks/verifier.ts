@@ -74,6 +74,8 @@ export interface VerifierComponents {
     ChunkStore,
     'get' | 'has' | 'list' | 'listStored' | 'stats' | 'corruptChunks' | 'quarantine' | 'barrier'
   >
+  /** The part of `store` that must have the chunks of placed roots. It leaves out the pin stores. */
+  copies?: Pick<ChunkStore, 'has' | 'put'>
   references: Pick<References, 'keptRoots' | 'keptAmong' | 'areReferenced' | 'settle' | 'arePublic'>
   /** Fetches one chunk or manifest from peers and stores it. Rejects when no peer has it. */
   refetch?(cid: CID, options: RefetchOptions): Promise<void>
@@ -501,7 +503,12 @@ class VerifyRun {
     let batch: { ref: Ref; root: KeptRoot }[] = []
     const checkBatch = async () => {
       const digests = batch.map(({ ref }) => ref.digest)
-      const here = await this.#components.store.has(digests, this.#options)
+      const { store, copies = store } = this.#components
+      const hasPlaced = batch.some(({ root }) => root.reason === 'placed')
+      const isCopy = await (hasPlaced ? copies : store).has(digests, this.#options)
+      const isStored =
+        hasPlaced && isCopy.includes(false) ? await store.has(digests, this.#options) : isCopy
+      const here = batch.map(({ root }, i) => (root.reason === 'placed' ? isCopy : isStored)[i])
       if (this.#isQuick) this.#checked += batch.length
       for (const [i, { ref, root }] of batch.entries()) {
         let corruption = this.#corruptions.get(digestKey(ref.digest))
@@ -539,7 +546,7 @@ class VerifyRun {
     const isPending =
       root.reason === 'placed' && (await this.#components.isPending?.(root.cid, this.#options))
     // This lookup must follow the check above, because the copy may be completed in between.
-    const reason = isPending ? MISSING : await this.#check(ref)
+    const reason = isPending ? MISSING : await this.#checkFor(ref, [root])
     if (reason === undefined) this.#corruptions.delete(key)
     if (reason === undefined || !(await this.#isStillKept(root))) return undefined
     return Object.assign(this.#addCorruption(ref, reason), { isPending: isPending === true })
@@ -615,6 +622,15 @@ class VerifyRun {
     return bytes instanceof Uint8Array ? undefined : bytes
   }
 
+  /** Like `#check`, but a chunk of a placed root is missing if only a pin store has it. */
+  async #checkFor(ref: Ref, roots: readonly KeptRoot[]): Promise<string | undefined> {
+    const { copies } = this.#components
+    const reason = await this.#check(ref)
+    if (reason !== undefined || !copies || roots.every((root) => root.reason !== 'placed'))
+      return reason
+    return (await copies.has([ref.digest], this.#options))[0] ? undefined : MISSING
+  }
+
   /**
    * Returns the bytes of a chunk, or the reason why it cannot be read. A corrupt chunk is
    * quarantined.
@@ -646,7 +662,7 @@ class VerifyRun {
   /** Tries to fetch an intact copy of a chunk, and sets `corruption.repaired` on success. */
   async #refetch(corruption: Corruption, roots: readonly KeptRoot[]): Promise<void> {
     const { ref } = corruption
-    const { refetch, store } = this.#components
+    const { refetch, store, copies } = this.#components
     if (refetch === undefined || corruption.repaired) return
     const cid = cidOf(ref.kind, ref.digest)
     const membersOnly = !(await this.#isPublic(ref, roots))
@@ -656,9 +672,13 @@ class VerifyRun {
       const attempt = `${formatCid(root)} ${membersOnly}`
       if (corruption.failed?.includes(attempt)) continue
       try {
-        await refetch(cid, { ...this.#options, root, membersOnly })
+        const isPlaced = copies && roots.some(({ reason }) => reason === 'placed')
+        // A pin store may have the chunk.
+        const bytes = isPlaced && (await readChunk(store, ref.digest, this.#options))
+        if (bytes instanceof Uint8Array) await copies?.put([{ ...ref, bytes }], this.#options)
+        else await refetch(cid, { ...this.#options, root, membersOnly })
         await store.barrier(this.#options)
-        if ((await this.#check(ref)) === undefined) corruption.repaired = true
+        if ((await this.#checkFor(ref, roots)) === undefined) corruption.repaired = true
       } catch {
         this.#options.signal?.throwIfAborted()
       }

@@ -35,6 +35,7 @@ import {
 } from '../../base/index.js'
 import {
   cidOf,
+  type Digest,
   digestKey,
   digestOf,
   formatCid,
@@ -463,11 +464,40 @@ export class HolderFetch implements Part {
     }
     const { store, placementSync } = this.#components
     const left = mayBeFound ? await missingOf(cid, store, { lease, signal }) : undefined
+    if (await this.#copyFromPins(cid, left ?? missing, page)) {
+      this.#completed(cid, page)
+      return
+    }
     // Keep the chunks that have arrived, so that the next attempt can resume from them.
     if (left?.isRoot === false) {
       await placementSync.place([cid], lease, view.appliedIndex, { isComplete: false })
     }
     this.#failed(cid, left ?? missing)
+  }
+
+  /**
+   * Stores the missing chunks that this node can read although they don't count as its copy, which
+   * are those in its pin stores.
+   * @returns whether the object is now complete
+   */
+  async #copyFromPins(cid: CID, { example }: Missing, { lease, signal }: Page): Promise<boolean> {
+    const { store } = this.#components
+    const copy = async (digest: Digest) => {
+      const chunk = await store.get(digest, { signal })
+      if (chunk !== undefined) await store.put([{ digest, ...chunk }], { lease, signal })
+      return chunk !== undefined
+    }
+    try {
+      if (example === undefined || !(await copy(example))) return false
+      const digests: Digest[] = []
+      await missingOf(cid, store, { lease, signal, onMissing: (digest) => digests.push(digest) })
+      for (const digest of digests) await copy(digest)
+      return (await missingOf(cid, store, { lease, signal })) === undefined
+    } catch (error) {
+      signal.throwIfAborted()
+      this.#log.debug({ err: toDpsError(error) }, 'could not copy a file from the pin stores')
+      return false
+    }
   }
 
   /**

@@ -1070,7 +1070,7 @@ export class Disks implements Part {
       const { id = '' } = (await readMarker(path)) ?? {}
       // Remember the id. From now on, a different id means that the disk was emptied or replaced.
       listed.id ??= id
-      const ofPins = pinsOf === undefined ? undefined : { hangAfterMs: disk.stalls.hangAfterMs }
+      const ofPins = pinsOf === undefined ? undefined : disk.stalls
       const joined = { store, takesNew: true, ofPins }
       disk.opened = Object.assign(joined, {
         id,
@@ -1245,6 +1245,8 @@ export interface RetireOptions extends AbortOptions {
    * from the list and its chunks count as lost.
    */
   mustBeOpen?: boolean
+  /** If true, a protected disk is removed even if some of its pins can't be moved. */
+  mayLeavePins?: boolean
 }
 
 export interface RetireProgress {
@@ -1252,6 +1254,8 @@ export interface RetireProgress {
   movedBytes: number
   /** True in the final progress message, when nothing is left on the disk. */
   isEmpty: boolean
+  /** True in the final progress message if pins remain on the disk, and count as lost. */
+  hasLeftPins?: boolean
 }
 
 async function closeDisk({ store, pool }: Opened): Promise<void> {

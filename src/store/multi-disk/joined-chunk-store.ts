@@ -50,6 +50,7 @@ import type {
   StoredChunk,
   StoreStats,
 } from '../chunks/chunk-store.js'
+import type { StallWatch } from '../data-dir/stall-watch.js'
 
 export interface JoinedDisk {
   /** The id in the disk's marker file. */
@@ -62,8 +63,8 @@ export interface JoinedDisk {
    * can find those chunks even if the put failed.
    */
   hasLatePut?: boolean
-  /** Set for a pin store. Lookups give up on it after `hangAfterMs`, so that they never hang. */
-  ofPins?: { hangAfterMs: number } | undefined
+  /** Set for a pin store. It watches the store's disk, so that calls can give up if that hangs. */
+  ofPins?: Pick<StallWatch, 'hangAfterMs' | 'probe' | 'problem'> | undefined
 }
 
 /** A group of disks: the node's own, or the pin stores on its machine's protected disks. */
@@ -561,7 +562,9 @@ export class JoinedChunkStore implements ChunkStore {
   async *list(options: AbortOptions & { after?: Digest } = {}): AsyncGenerator<ChunkInfo> {
     const only = this.#only
     if (only !== undefined) return yield* only.list(options)
-    const lists = this.#members.map(({ store }) => store.list(options)[Symbol.asyncIterator]())
+    const lists = this.#members.map((member) =>
+      askEach(member, member.store.list(options))[Symbol.asyncIterator](),
+    )
     try {
       const heads = await Promise.all(lists.map((list) => list.next().catch(unlessOfDisk)))
       for (;;) {
@@ -597,9 +600,9 @@ export class JoinedChunkStore implements ChunkStore {
   ): AsyncGenerator<ChunkInfo> {
     const only = this.#only
     if (only !== undefined) return yield* only.listStored(options)
-    for (const { store } of this.#members) {
+    for (const member of this.#members) {
       try {
-        yield* store.listStored(options)
+        yield* askEach(member, member.store.listStored(options))
       } catch (error) {
         if (!isOfDisk(error)) throw error
         options.onSkippedDisk?.()
@@ -612,9 +615,13 @@ export class JoinedChunkStore implements ChunkStore {
     const only = this.#only
     for (const member of this.#members) {
       if (only === undefined && member.store.problem() !== undefined) continue
-      for await (const corruption of member.store.corruptChunks(options)) {
-        const isWhole = only === undefined && (await this.#isReplaced(corruption.digest, member))
-        if (!isWhole) yield corruption
+      try {
+        for await (const corruption of askEach(member, member.store.corruptChunks(options))) {
+          const isWhole = only === undefined && (await this.#isReplaced(corruption.digest, member))
+          if (!isWhole) yield corruption
+        }
+      } catch (error) {
+        if (!member.ofPins || !isOfDisk(error)) throw error
       }
     }
   }
@@ -641,12 +648,14 @@ export class JoinedChunkStore implements ChunkStore {
 
   /** Quarantines a chunk on every working disk that has it. */
   async quarantine(digest: Digest, reason: string, options: AbortOptions = {}): Promise<void> {
-    await this.#onEach((store) => store.quarantine(digest, reason, options))
+    await this.#onEach((_, member) =>
+      ask(member, (store) => store.quarantine(digest, reason, options)),
+    )
   }
 
   /**
    * Runs `work` on each disk in turn and returns the results. Disks that fail are skipped, unless
-   * there is only one.
+   * there is only one. So are pin stores that hang, although their `work` may continue later.
    */
   async #onEach<T>(
     work: (store: ChunkStore, member: Member) => Promise<T>,
@@ -656,7 +665,7 @@ export class JoinedChunkStore implements ChunkStore {
     const results: T[] = []
     for (const member of members) {
       try {
-        results.push(await work(member.store, member))
+        results.push(await untilHung(member, () => work(member.store, member)))
       } catch (error) {
         if ((this.#own.length === 1 && !member.ofPins) || !isOfDisk(error)) throw error
         onSkippedDisk?.()
@@ -699,17 +708,26 @@ export class JoinedChunkStore implements ChunkStore {
    */
   #free(digests: readonly Digest[], options: ChunkCollectOptions) {
     const retiring = this.#members.find(isRetiring)
+    let isOver = false
     const isGarbage = (chunk: ChunkInfo) => {
+      // A pin store that was skipped may wake up after the collection, when its proofs are stale.
+      if (isOver) return false
       const hasBegunSince = this.#members.some((each) => isRetiring(each) && each !== retiring)
       if (hasBegunSince) options.onSkippedDisk?.()
       return !hasBegunSince && options.isGarbage(chunk)
     }
     const free = async (store: ChunkStore) => {
-      const stays = store === retiring?.store ? undefined : await retiring?.store.has(digests)
+      const stays =
+        retiring && store !== retiring.store
+          ? await ask(retiring, (it) => it.has(digests))
+          : undefined
       return store.collect(each(digests.filter((_, i) => !stays?.[i])), { ...options, isGarbage })
     }
     const others = this.#members.filter((each) => each !== retiring)
-    return this.#onEach(free, options, retiring === undefined ? others : [retiring, ...others])
+    const members = retiring === undefined ? others : [retiring, ...others]
+    return this.#onEach(free, options, members).finally(() => {
+      isOver = true
+    })
   }
 
   /**
@@ -956,10 +974,48 @@ function ask<T>(
   call: (store: ChunkStore) => Promise<T>,
 ): Promise<T> {
   if (ofPins === undefined) return call(store)
+  const hang = ofPins.problem()
+  if (hang !== undefined) return Promise.reject(hang)
   return withDeadline(ofPins.hangAfterMs, 'a disk', () => call(store)).catch((cause) => {
     if (toDpsError(cause).code !== 'DEADLINE_EXCEEDED') throw cause
     throw store.problem() ?? new DpsError('UNAVAILABLE', 'a disk is not responding', { cause })
   })
+}
+
+/** Like {@link ask}, for each step of a listing. */
+function askEach<T>(disk: JoinedDisk, items: AsyncIterable<T>): AsyncIterable<T> {
+  if (disk.ofPins === undefined) return items
+  const iterator = items[Symbol.asyncIterator]()
+  // Closing the listing would wait for a step that hangs.
+  const close = () => void iterator.return?.().catch(() => {})
+  const steps: AsyncIterator<T> = {
+    next: () =>
+      ask(disk, () => iterator.next()).catch((error) => {
+        close()
+        throw error
+      }),
+    return: async () => {
+      close()
+      return { done: true, value: undefined }
+    },
+  }
+  return { [Symbol.asyncIterator]: () => steps }
+}
+
+/** Like {@link ask}, but `work` may take any time as long as the disk responds. */
+function untilHung<T>({ ofPins }: JoinedDisk, work: () => Promise<T>): Promise<T> {
+  if (ofPins === undefined) return work()
+  let timer: NodeJS.Timeout | undefined
+  return new Promise<T>((resolve, reject) => {
+    const hang = ofPins.problem()
+    if (hang !== undefined) return reject(hang)
+    timer = setInterval(() => {
+      const hang = ofPins.problem()
+      if (hang === undefined) void ofPins.probe()
+      else reject(hang)
+    }, ofPins.hangAfterMs / 6)
+    work().then(resolve, reject)
+  }).finally(() => clearInterval(timer))
 }
 
 function leftBytesOf(disk: JoinedDisk): Promise<number> {
