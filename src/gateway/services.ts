@@ -536,6 +536,8 @@ export interface NewestVersion {
   cid: string
   publisherState: 'current' | 'stale' | 'unreachable'
   peerIds: string[]
+  olderOrder?: Uint8Array
+  olderPeers?: PeerAddrs[]
 }
 
 /**

@@ -91,7 +91,7 @@ export interface ControlComponents {
   discovery: Discovery | undefined
   swarm: Pick<SwarmNetwork, 'noteTicket'> | undefined
   resolver: Pick<NameResolver, 'resolve'> | undefined
-  names: Pick<CopyKeeper['names'], 'orderOf'>
+  names: Pick<CopyKeeper['names'], 'orderOf' | 'servedOf'>
   privacy: Pick<PrivacyGuard, 'check'>
   store: Pick<ChunkStore, 'stats' | 'has'>
   disks: Pick<Disks, 'areReadable' | 'isHanging'>
@@ -369,9 +369,10 @@ export class Control implements NodeControl {
     const { peerId } = this.#host()
     const name = { publisher, label }
     const known = this.#components.names.orderOf(name)
-    const { order, ...found } = await this.#components.resolver!.resolve(name, {
+    const { order, older, ...found } = await this.#components.resolver!.resolve(name, {
       peers: peers.slice(0, NAME_PEERS_MAX),
       known,
+      served: await this.#components.names.servedOf(name),
       remembered: knownOrder.length > 0 ? decodeOrderOf(name, knownOrder) : undefined,
       ...(timeoutMs > 0 && { timeoutMs }),
       signal,
@@ -383,6 +384,7 @@ export class Control implements NodeControl {
       cid: cid ? formatCid(cid) : '',
       publisherState: found.publisher,
       peerIds: cid && known?.cid.equals(cid) ? [peerId, ...found.peerIds] : found.peerIds,
+      ...(older && { olderOrder: older.order.bytes, olderPeers: older.peers }),
     }
   }
 

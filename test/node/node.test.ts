@@ -103,7 +103,7 @@ test('node: only stored content is announced', async () => {
       reputation: undefined,
       swarm: undefined,
       resolver: undefined,
-      names: { orderOf: () => undefined },
+      names: { orderOf: () => undefined, servedOf: async () => undefined },
       privacy: { check: async () => {} },
       contribution: { totals: () => ({ storedBytes: 0, servedBytes: 0, provenRanges: 0 }) },
       discovery: discovery as Discovery,

@@ -1,9 +1,10 @@
 // @module-tag full
 /** Names that follow updates, among whole nodes in this process. */
 import { randomBytes } from 'node:crypto'
-import { cpSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { formatTicket } from '../../src/cli/api/ticket-codec.js'
 import type { UploadOptions } from '../../src/client/index.js'
 import { formatCid, MAX_CHUNK_BYTES, parseCid } from '../../src/content/index.js'
 import { ChunkClient } from '../../src/exchange/index.js'
@@ -13,11 +14,13 @@ import { silentLog as log } from '../../src/observability/index.js'
 import {
   type CopyOrder,
   decodeNameReply,
+  decodeOrder,
   encodeNameRequest,
   nameKey,
   type OrderTerms,
   signOrder,
 } from '../../src/publishing/copies/codec.js'
+import { cli } from '../cli/support.js'
 import { startHost } from '../network/host-support.js'
 import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
@@ -230,6 +233,76 @@ test('names: a follower keeps its version if the next is too large, private or u
   const last = await publish(back, randomBytes(140_000))
   expect(last.named!.version).toBe(5)
   await untilAt(follower, last.cid)
+})
+
+test('names: if the newest version was skipped, get and pin add fail and suggest the older one', async () => {
+  const publisher = await start()
+  const bytes = randomBytes(1_000)
+  const first = await publish(publisher, bytes)
+  const follower = await startFollower(publisher, 2_000)
+  const [gone, holder] = await Promise.all(
+    [publisher, follower].map(async (peer) => ({
+      peerId: idOf(peer),
+      addrs: [await addrOf(peer)],
+    })),
+  )
+  const ticket = formatTicket({ cid: '', label, name: 'd', publisher: gone!, holders: [holder!] })
+  await publish(publisher, randomBytes(3_000))
+  await untilNamed(follower, { cid: first.cid, named: { state: 'failed' } })
+  await publisher.node.stop()
+
+  const options = { cwd: tempDir(), env: { HOME: tempDir() } }
+  const run = ({ dataDir }: LocalPeer, ...args: string[]) =>
+    cli(['--data-dir', dataDir, ...args], options)
+  /** Returns the arguments in the hint. The follower needs no response to know both versions. */
+  const hintOf = async (...args: string[]) => {
+    const { code, stderr } = await run(follower, ...args, '--timeout', '1s')
+    expect(stderr).toMatch(/could not fetch version 2 of blog.*: version 1 of blog, .* ago/)
+    expect(code).not.toBe(0)
+    return /^hint: .*run: dps-node (.*?)( --data-dir .*)?$/m.exec(stderr)![1]!.split(' ')
+  }
+  const get = await hintOf('get', ticket, '-o', 'out')
+  const pinAdd = await hintOf('pin', 'add', ticket, '--max-size', '1MB')
+  expect(existsSync(join(options.cwd, 'out'))).toBe(false)
+
+  const other = await start()
+  expect(await run(other, ...get)).toMatchObject({ code: 0 })
+  expect(readFileSync(join(options.cwd, 'out'))).toEqual(bytes)
+  expect(await run(other, ...pinAdd)).toMatchObject({ code: 0 })
+  expect(await pinsOf(other)).toMatchObject([{ cid: first.cid, state: 'pinned' }])
+  const found = await other.client.node.resolveName({ publisher: gone!.peerId, label })
+  expect(decodeOrder(found.order).version).toBe(2)
+  expect(decodeOrder(found.olderOrder).version).toBe(1)
+  expect(found.olderPeers).toEqual([
+    { peerId: holder!.peerId, addrs: [holder!.addrs[0]!.replace(/\/p2p\/.*/, '')] },
+  ])
+})
+
+test('names: get explains a version number that has gone down', async () => {
+  const publisher = await start()
+  const stranger = await startStranger(publisher)
+  const ticket = formatTicket({
+    cid: '',
+    label,
+    name: 'd',
+    publisher: { peerId: idOf(publisher), addrs: [] },
+  })
+  const options = { cwd: tempDir(), env: { HOME: tempDir() } }
+  const get = () => cli(['--data-dir', publisher.dataDir, 'get', ticket, '--force'], options)
+  await publish(publisher)
+  await publish(publisher)
+  await get()
+  expect(await get()).toMatchObject({ code: 0, stderr: '' })
+
+  // Without its intent from before the restart, the publisher accepts a later order of its own.
+  const order = (await stranger.resolve(publisher))!
+  await publisher.node.stop()
+  const back = await start({}, publisher.dataDir)
+  const { cid } = await back.client.publish(randomBytes(1_000))
+  const later = { cid: parseCid(cid), sequence: order.sequence + 1, version: 1 }
+  await stranger.resolve(back, await signedBy(back, { ...order, ...later }))
+  const { code, stderr } = await get()
+  expect([code, stderr]).toEqual([0, expect.stringContaining('version 1 replaces the version 2')])
 })
 
 test('names: the same friends keep each version within their quota, even without the publisher', async () => {

@@ -22,7 +22,7 @@ import type { NamedTarget, Target } from './target.js'
 import { startFetcher } from './temporary-peer.js'
 
 /** One version of a name. */
-export interface NameVersion extends Pick<NameResolution, 'publisher'> {
+export interface NameVersion extends Pick<NameResolution, 'publisher' | 'older'> {
   order: CopyOrder
   /** The version as a plain ticket's target. */
   target: Target
@@ -67,7 +67,7 @@ export class NameReader {
     const { label, ...ticket } = this.#target
     context.progress.waiting(`looking for the newest version of ${shown(label)}`)
     const known = this.#last ?? (await this.#seen.newest(this.#name))
-    const { order, publisher, peerIds } = await this.#resolve(known)
+    const { order, publisher, peerIds, older } = await this.#resolve(known)
     this.#last = order
     context.progress.clear()
     if (order === undefined) throw this.#unknown(publisher)
@@ -77,6 +77,7 @@ export class NameReader {
     })
     const end = endOfName(order, Date.now())
     if (end !== undefined) throw this.#ended(end, order, publisher)
+    if (known !== undefined) noteReusedNumber(context, order, known)
     const cid = formatCid(order.cid)
     const target = {
       ...ticket,
@@ -85,7 +86,7 @@ export class NameReader {
       versionOf: label,
       isIntroduced: this.peer === undefined,
     }
-    return { order, publisher, target, isOffered: peerIds.length > 0 }
+    return { order, publisher, target, older, isOffered: peerIds.length > 0 }
   }
 
   async #resolve(known: CopyOrder | undefined): Promise<NameResolution> {
@@ -106,6 +107,9 @@ export class NameReader {
       order: found.order.length > 0 ? decodeOrderOf(this.#name, found.order) : undefined,
       publisher: found.publisherState || 'unreachable',
       peerIds: found.peerIds,
+      ...(found.olderOrder.length > 0 && {
+        older: { order: decodeOrderOf(this.#name, found.olderOrder), peers: found.olderPeers },
+      }),
     }
   }
 
@@ -136,6 +140,15 @@ export class NameReader {
   }
 }
 
+/** Explains a version number that would otherwise look like a rollback. */
+function noteReusedNumber(context: CommandContext, order: CopyOrder, seen: CopyOrder): void {
+  const [now = 0, before = 0] = [order.version, seen.version]
+  if (now === 0 || now > before || (now === before && order.cid.equals(seen.cid))) return
+  context.noteAsIs(
+    `note: this version ${now} replaces the version ${before} that was seen earlier; the publisher has reused the number, perhaps because it was restored from a backup`,
+  )
+}
+
 /** How much longer than the search itself the call to the node may take. */
 const CALL_MS = 30_000
 
@@ -146,7 +159,7 @@ export function stateFolder({ io: { env } }: CommandContext): string {
 }
 
 /** Describes a version and its age, for example `version 3 of blog, published 2h 10m ago`. */
-export function describeVersion({ order }: NameVersion): string {
+export function describeVersion({ order }: Pick<NameVersion, 'order'>): string {
   const { version, label = '', publishedAtMs = 0 } = order
   const ageMs = Date.now() - publishedAtMs
   // Two clocks are never exactly the same.

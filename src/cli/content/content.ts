@@ -187,8 +187,13 @@ export const pinAdd: CliCommand = async (context, [given], options) => {
     if (context.json) context.value({ event: 'pinned', ...summary })
     else context.line(`pinned ${cid}`)
   }
-  for (const request of follows)
-    await printFollowed(context, request.follow, await pinContent(context, '', request))
+  for (const target of named.filter((each) => each !== undefined)) {
+    const request = followRequestOf(target, options)
+    const summary = await pinContent(context, '', request).catch(async (error) => {
+      throw await (await import('./older-version.js')).followError(context, target, error)
+    })
+    await printFollowed(context, request.follow, summary)
+  }
 }
 
 /** Fetches and pins a CID while showing progress, and returns the summary of the fetch. */

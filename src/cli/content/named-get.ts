@@ -12,6 +12,7 @@ import {
 import type { NamedTarget } from '../api/target.js'
 import { SavedFolders } from '../local/saved-folders.js'
 import { isMissing, reportSaved, type SaveTarget } from '../local/write-folder.js'
+import { getError, noteOlder } from './older-version.js'
 import { keepServing, saveWithPeer } from './temporary-get.js'
 
 /** Maximum number of versions that one command tries. Each profits from the data of the last. */
@@ -64,7 +65,7 @@ export async function getNamed(
       if (saved !== undefined) report()
       throw error
     })
-    if ('error' in outcome && next === undefined) throw outcome.error
+    if ('error' in outcome && next === undefined) throw getError(outcome.error, version, options)
     if (next !== undefined) {
       context.noteAsIs(`note: the name has moved; continuing with ${describeVersion(next)}`)
       savedAt ??= saved?.summary.path
@@ -76,6 +77,7 @@ export async function getNamed(
       return 0
     }
     const code = report()
+    if (mayHaveMoved) noteOlder(context, version)
     if (peer) await keepServing(context, peer)
     return code
   }

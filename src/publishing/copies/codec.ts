@@ -191,9 +191,16 @@ export function decodeNameRequest(bytes: Uint8Array): { name: PublicationName; o
   return { name, ...(order.length > 0 && { order: decodeOrderOf(name, order) }) }
 }
 
-/** Encodes the response to a `resolve-name` request. */
-export function encodeNameReply(order: CopyOrder | undefined): Uint8Array {
-  return ResolveNameReply.encode(order ? { order: wireBytes(order.bytes) } : {})
+/**
+ * Encodes the response to a `resolve-name` request.
+ *
+ * @param served the order of the version whose content this peer serves
+ */
+export function encodeNameReply(order: CopyOrder | undefined, served?: CopyOrder): Uint8Array {
+  return ResolveNameReply.encode({
+    ...(order && { order: wireBytes(order.bytes) }),
+    ...(served && { servedOrder: wireBytes(served.bytes) }),
+  })
 }
 
 /**
@@ -204,6 +211,12 @@ export function encodeNameReply(order: CopyOrder | undefined): Uint8Array {
 export function decodeNameReply(name: PublicationName, bytes: Uint8Array): CopyOrder | undefined {
   const { order } = decodeMessage('resolve-name reply', () => ResolveNameReply.decode(bytes))
   return order.length > 0 ? decodeOrderOf(name, order) : undefined
+}
+
+/** Like {@link decodeNameReply}, but returns the order of the version that the peer serves. */
+export function decodeServedOrder(name: PublicationName, bytes: Uint8Array): CopyOrder | undefined {
+  const { servedOrder } = decodeMessage('resolve-name reply', () => ResolveNameReply.decode(bytes))
+  return servedOrder.length > 0 ? decodeOrderOf(name, servedOrder) : undefined
 }
 
 /** Encodes a `list-orders` request for the page after a key. */

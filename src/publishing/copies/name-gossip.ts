@@ -13,6 +13,7 @@ import {
   decodeNameRequest,
   encodeNameReply,
   encodeNameRequest,
+  type PublicationName,
   RESOLVE_NAME,
 } from './codec.js'
 import { idOfName, type NameRecord, type OrderBook } from './order-book.js'
@@ -26,6 +27,8 @@ export interface NameGossipComponents {
   calls: Pick<CallClient, 'call'>
   /** Checks whether this node serves a name. */
   isKept(record: NameRecord): boolean
+  /** Returns the order of the version whose content this node serves. */
+  servedOf(name: PublicationName): Promise<CopyOrder | undefined>
   /** Called when a peer has shown the newest order, so that it may have the content. */
   onOffer(record: NameRecord): void
 }
@@ -46,7 +49,7 @@ export class NameGossip {
    * @throws INVALID_ARGUMENT if the request is malformed, or has an invalid order
    */
   async answer({ payload, peer }: Pick<Call, 'payload' | 'peer'>): Promise<Uint8Array> {
-    const { book, isKept, onOffer } = this.#components
+    const { book, isKept, servedOf, onOffer } = this.#components
     const { name, order } = decodeNameRequest(payload)
     const record = book.name(name)
     if (record === undefined || !isKept(record)) return encodeNameReply(undefined)
@@ -54,7 +57,8 @@ export class NameGossip {
       await this.#adopt(peer, order)
       if (order.cid.equals(record.order.cid)) onOffer(record)
     }
-    return encodeNameReply(record.order)
+    const served = await servedOf(name)
+    return encodeNameReply(record.order, served)
   }
 
   /**

@@ -12,6 +12,7 @@ import type { Log } from '../../observability/index.js'
 import {
   type CopyOrder,
   decodeNameReply,
+  decodeServedOrder,
   encodeNameRequest,
   nameKey,
   type PublicationName,
@@ -19,14 +20,19 @@ import {
 } from './codec.js'
 import type { SeenNames } from './seen-names.js'
 import { COPIES_PROTOCOL } from './survey.js'
+import { addrsForTicket } from './ticket-holders.js'
 
 /** Maximum number of connected peers, and also of providers, that are asked. */
 const ASKED_MAX = 64
 const TIMEOUT_MS = 15_000
 const WAITS = { afterPublisherMs: 2_000, afterOthersMs: 5_000 }
 
+/** An order for each peer id, or undefined for a peer that has none. */
+type OrdersByPeer = Map<string, CopyOrder | undefined>
+
 export interface NameResolverComponents {
-  host: Pick<Host, 'peerId' | 'peers' | 'learn' | 'onConnect'> & StreamOpener
+  host: Pick<Host, 'peerId' | 'peers' | 'known' | 'addrs' | 'addrsFor' | 'learn' | 'onConnect'> &
+    StreamOpener
   discovery: Pick<Discovery, 'findProviders'>
   /** Where the results are remembered. */
   seen?: Pick<SeenNames, 'newest' | 'note'>
@@ -38,6 +44,8 @@ export interface ResolveNameOptions extends AbortOptions {
   peers?: readonly PeerAddress[]
   /** A verified order of this name that this peer keeps. The result is never older. */
   known?: CopyOrder | undefined
+  /** The order of the version whose content this peer serves. */
+  served?: CopyOrder | undefined
   /** A verified order that the caller has seen elsewhere. The result is never older either. */
   remembered?: CopyOrder | undefined
   /**
@@ -63,6 +71,11 @@ export interface NameResolution {
   publisher: 'current' | 'stale' | 'unreachable'
   /** The other peers whose order has the same CID, in the order of their responses. */
   peerIds: string[]
+  /**
+   * The newest other version that a peer says it serves, and the peers that do, which may include
+   * this one. It must never be used in place of `order` unless a person asks for it.
+   */
+  older?: { order: CopyOrder; peers: PeerAddress[] } | undefined
 }
 
 /**
@@ -110,7 +123,7 @@ export class NameResolver implements Part {
   async resolve(name: PublicationName, options: ResolveNameOptions = {}): Promise<NameResolution> {
     const { host, seen, log } = this.#components
     const earlier = newestOf([options.known, options.remembered, await seen?.newest(name)])
-    const replies = await this.#collect(name, earlier, options)
+    const { replies, served } = await this.#collect(name, earlier, options)
     // A concurrent search may have seen a newer order in the meantime.
     const order = newestOf([earlier, await seen?.newest(name), ...replies.values()])
     if (order !== undefined)
@@ -119,21 +132,39 @@ export class NameResolver implements Part {
       .filter(([, theirs]) => theirs?.cid.equals(order?.cid) && !theirs.isEnded)
       .map(([peerId]) => peerId)
     if (name.publisher === host.peerId) replies.set(host.peerId, options.known)
-    if (!replies.has(name.publisher)) return { order, publisher: 'unreachable', peerIds }
+    const older = order && this.#olderThan(order, served)
+    if (!replies.has(name.publisher)) return { order, publisher: 'unreachable', peerIds, older }
     const isCurrent = isAsNewAs(replies.get(name.publisher), order)
-    return { order, publisher: isCurrent ? 'current' : 'stale', peerIds }
+    return { order, publisher: isCurrent ? 'current' : 'stale', peerIds, older }
   }
 
-  /** Returns the order of each peer that has responded, or undefined for one that has none. */
+  #olderThan(newest: CopyOrder, served: OrdersByPeer): NameResolution['older'] {
+    const { host } = this.#components
+    const isOlder = (order: CopyOrder | undefined) =>
+      order !== undefined && order.sequence < newest.sequence && !order.cid.equals(newest.cid)
+    const order = newestOf([...served.values()].filter(isOlder))
+    if (order === undefined) return undefined
+    const peers = [...served]
+      .filter(([, theirs]) => theirs?.cid.equals(order.cid))
+      .map(([peerId]) => {
+        const own = () => host.addrs().map((addr) => addr.replace(`/p2p/${peerId}`, ''))
+        return { peerId, addrs: peerId === host.peerId ? own() : addrsForTicket(peerId, host) }
+      })
+    return { order, peers }
+  }
+
+  /** Returns the newest and the served order of each peer that has responded. */
   async #collect(
     name: PublicationName,
     earlier: CopyOrder | undefined,
-    { peers = [], isConnecting, timeoutMs = TIMEOUT_MS, signal: outer }: ResolveNameOptions,
-  ): Promise<Map<string, CopyOrder | undefined>> {
+    options: ResolveNameOptions,
+  ): Promise<{ replies: OrdersByPeer; served: OrdersByPeer }> {
+    const { peers = [], isConnecting, timeoutMs = TIMEOUT_MS, signal: outer } = options
     const { host, discovery } = this.#components
     const deadline = new Deadline(timeoutMs, { signal: outer })
     const { signal } = deadline
-    const replies = new Map<string, CopyOrder | undefined>()
+    const replies: OrdersByPeer = new Map()
+    const served: OrdersByPeer = new Map([[host.peerId, options.served]])
     const asked = new Set([host.peerId])
     let running = 0
     let firstOrderAtMs: number | undefined
@@ -171,6 +202,7 @@ export class NameResolver implements Part {
         })
         if (signal.aborted) return
         const order = decodeNameReply(name, reply.payload)
+        served.set(peerId, decodeServedOrder(name, reply.payload))
         replies.set(peerId, order)
         if (order !== undefined) onOrder()
       })
@@ -196,7 +228,7 @@ export class NameResolver implements Part {
     lastWait?.clear()
     deadline.clear()
     outer?.throwIfAborted()
-    return replies
+    return { replies, served }
   }
 }
 

@@ -129,8 +129,9 @@ export class KeptNames {
     const { book, calls, swarm, log } = components
     this.#components = components
     const isKept = (record: NameRecord) => !record.isUnpinned
-    this.#gossip =
-      calls && new NameGossip({ book, calls, isKept, onOffer: (record) => this.#onOffer(record) })
+    const servedOf = (name: PublicationName) => this.servedOf(name)
+    const onOffer = (record: NameRecord) => this.#onOffer(record)
+    this.#gossip = calls && new NameGossip({ book, calls, isKept, servedOf, onOffer })
     this.#readers = new RecentReaders({
       beginMs: Math.min(READERS.beginMs, graceMs),
       idleMs: Math.min(READERS.idleMs, graceMs),
@@ -188,6 +189,12 @@ export class KeptNames {
   /** Returns the newest order that this node has of a name that it keeps or has kept. */
   orderOf(name: PublicationName): CopyOrder | undefined {
     return this.#components.book.name(name)?.order
+  }
+
+  /** Returns the order of the version of a name whose content this node serves. */
+  async servedOf(name: PublicationName): Promise<CopyOrder | undefined> {
+    const record = this.#components.book.name(name)
+    return record && (await this.#versions.served(record))?.order
   }
 
   /** Responds to `resolve-name`. */

@@ -6,25 +6,28 @@ import type { Host } from '../../network/index.js'
 
 const TICKET_HOLDERS_MAX = 3
 
+type AddressSource = Pick<Host, 'peerId' | 'peers' | 'known' | 'addrsFor'>
+
 /** Returns a few of the proven holders whose addresses are known, the connected ones first. */
 export function holdersForTicket(
   cid: CID,
   holders: CopyResult[],
-  host: Pick<Host, 'peerId' | 'peers' | 'known' | 'addrsFor'>,
+  host: AddressSource,
 ): HolderOfRoot[] {
-  const [peers, known] = [host.peers(), host.known()]
   return holders
     .filter(({ confirmedAtMs }) => confirmedAtMs !== undefined)
     .sort((a, b) => Number(b.where !== '') - Number(a.where !== ''))
-    .map(({ peerId }) => {
-      const isIt = (peer: { peerId: string }) => peer.peerId === peerId
-      const peer = peers.find(isIt)
-      // The remote port of an inbound connection is not one that the peer listens on.
-      const dialled =
-        peer?.direction === 'outbound' ? [peer.addr.replace(`/p2p/${peerId}`, '')] : []
-      const others = [...host.addrsFor(peerId, host.peerId), ...(known.find(isIt)?.addrs ?? [])]
-      return { cid: formatCid(cid), peerId, addrs: [...new Set([...dialled, ...others])] }
-    })
+    .map(({ peerId }) => ({ cid: formatCid(cid), peerId, addrs: addrsForTicket(peerId, host) }))
     .filter(({ addrs }) => addrs.length > 0)
     .slice(0, TICKET_HOLDERS_MAX)
+}
+
+/** Returns the known addresses of another peer, starting with the one at which it was dialled. */
+export function addrsForTicket(peerId: string, host: AddressSource): string[] {
+  const isIt = (peer: { peerId: string }) => peer.peerId === peerId
+  const peer = host.peers().find(isIt)
+  // The remote port of an inbound connection is not one that the peer listens on.
+  const dialled = peer?.direction === 'outbound' ? [peer.addr.replace(`/p2p/${peerId}`, '')] : []
+  const others = [...host.addrsFor(peerId, host.peerId), ...(host.known().find(isIt)?.addrs ?? [])]
+  return [...new Set([...dialled, ...others])]
 }
