@@ -282,7 +282,7 @@ test('extents: startup reads only the changed ones, unless the saved index does 
   const extents = [{ extent: 3, version: extentOf(state, 3)!.version, holders: ['other'] }]
   state.run({ type: 'placeExtents', extents })
   expect(await readsOfStart()).toBeLessThan(20)
-  table.rows.get('extents')![1_000]! ^= 1
+  table.rows.get('extents-2')![1_000]! ^= 1
   expect(await readsOfStart()).toBeGreaterThan(500)
   state.install(backup)
   expect(await readsOfStart()).toBeGreaterThan(500)
