@@ -490,8 +490,9 @@ function davRequest(method: string, draw: Draw, root: string): HttpRequest {
       : draw.urlPath()
   let path = anyPath()
   if (method === 'PROPFIND' && draw.chance(0.7)) path = draw.urlPath(draw.listedFolder())
-  // Locks stay. Many of them would keep the other methods from succeeding.
-  if (method === 'LOCK' && draw.isPlain) path = '/team/ann/locked'
+  // Locks stay. Many of them would keep the other methods from succeeding. One folder is not
+  // enough, because the user may remove it, and lose the permission with it.
+  if (method === 'LOCK' && draw.isPlain) path = `${draw.one(['/team/ann', '/home'])}/locked`
   const condition = `<${root}${draw.urlPath()}> (${draw.one([`["${draw.one(draw.cids)}"]`, draw.id('lock')])})`
   const bodies: Record<string, string | Buffer> = {
     PUT: draw.content(),
