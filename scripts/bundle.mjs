@@ -52,6 +52,8 @@ const PARTS = {
         'publishing',
       ),
       ...indexesOf('store', 'vault'),
+      'src/cli/api/named-target.ts',
+      'src/cli/content/named-get.ts',
       'src/cli/content/serve.ts',
       'src/cli/content/temporary-get.ts',
       'src/cli/local/write-saved.ts',
