@@ -7,7 +7,7 @@
  * sends it too, which shows that it is no secret.
  */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, batches, DpsError, Limit } from '../base/index.js'
+import { type AbortOptions, batches, DpsError, Limit, toDpsError } from '../base/index.js'
 import {
   cidOf,
   compareDigests,
@@ -32,16 +32,30 @@ const ASKED_MAX = 64
 const PUBLIC_WAIT_MS = 5_000
 /** It is longer than a member waits for its own public counts. */
 const MEMBER_TIMEOUT_MS = 10_000
+/** Maximum number of checks of one root while the pins keep changing. */
+const ATTEMPTS_MAX = 3
 
 export interface PrivacyGuardComponents {
   store: Pick<ChunkStore, 'get'>
-  references: Pick<References, 'pinOf' | 'settle' | 'areReferenced' | 'arePublic' | 'endedPins'>
+  references: Pick<
+    References,
+    'pinOf' | 'settle' | 'areReferenced' | 'arePublic' | 'endedPins' | 'changes'
+  >
   /** Undefined if this node runs without a network. */
   client: Pick<ChunkClient, 'has' | 'retrieve'> | undefined
   metadata: StateReader
   isMember(peerId: string): boolean
   /** Returns the ids of the connected peers. */
   connectedPeers(): string[]
+}
+
+interface PrivacyCheckOptions extends AbortOptions {
+  /** The peers that have sent parts of the content. */
+  sources?: readonly string[]
+  /** The peer at whose request it is pinned. It is not told why that fails. */
+  from?: string | undefined
+  /** Who claims the pin, if it is not the owner. */
+  by?: string | undefined
 }
 
 /** Checks content before it becomes public without a person having published it. */
@@ -64,23 +78,25 @@ export class PrivacyGuard {
   /**
    * Checks every block below a root whose manifests are stored on this node.
    *
-   * @param options.sources the peers that have sent parts of it
-   * @param options.from the peer at whose request it is pinned. It is not told why that fails
-   * @param options.by who claims the pin, if it is not the owner
    * @throws FAILED_PRECONDITION if a block is private, and no peer outside the cluster sends it
    */
-  async check(
+  async check(root: CID, options: PrivacyCheckOptions = {}): Promise<void> {
+    const { references } = this.#components
+    for (let attempt = 1; ; attempt++) {
+      const { changes } = references
+      try {
+        return await this.#check(root, options)
+      } catch (error) {
+        // The lookups are not atomic, so the blocks of a pin that goes away between them look private.
+        const mayBeStale = references.changes !== changes && attempt < ATTEMPTS_MAX
+        if (!mayBeStale || toDpsError(error).code !== 'FAILED_PRECONDITION') throw error
+      }
+    }
+  }
+
+  async #check(
     root: CID,
-    {
-      sources = [],
-      from,
-      by = OWNER,
-      ...options
-    }: AbortOptions & {
-      sources?: readonly string[]
-      from?: string | undefined
-      by?: string | undefined
-    } = {},
+    { sources = [], from, by = OWNER, ...options }: PrivacyCheckOptions,
   ): Promise<void> {
     const { references, isMember } = this.#components
     const view = await this.#view()
@@ -93,7 +109,8 @@ export class PrivacyGuard {
     const requireSent = async (secrets: CID[]) => {
       if (secrets.length > 0) ended ??= await this.#endedBlocks(root, by, options)
       const cids = secrets.filter((cid) => !ended?.has(digestKey(digestOf(cid))))
-      if (strangers.length === 0 && cids.length > 0 && !cids[0]!.equals(root))
+      // The root of a publisher's order is no secret, even if its block is private here.
+      if (strangers.length === 0 && cids.length > 0 && (by !== OWNER || !cids[0]!.equals(root)))
         strangers = await this.#strangersWith(root, options)
       let isRefused = false
       const ask = async (cid: CID) => {
@@ -125,7 +142,8 @@ export class PrivacyGuard {
 
   /**
    * Returns the blocks of the ended pins that a claimant may make public again without sending them:
-   * those of its own copies. The owner may use anybody's copies, and revive its own pin of `root`.
+   * those of the same publisher, under any name. The owner may use anybody's copies, and revive its own
+   * pin of `root`.
    */
   async #endedBlocks(root: CID, by: string, options: AbortOptions): Promise<Set<string>> {
     const { store, references } = this.#components
@@ -134,7 +152,11 @@ export class PrivacyGuard {
     const walk = { ...options, skip, onUnreadable: () => {} }
     for await (const pin of references.endedPins()) {
       const endedBy = claimsOf(pin)[0]!.by
-      if (by === OWNER ? endedBy === OWNER && !pin.cid.equals(root) : endedBy !== by) continue
+      const mayUse =
+        by === OWNER
+          ? endedBy !== OWNER || pin.cid.equals(root)
+          : publisherOf(endedBy) === publisherOf(by)
+      if (!mayUse) continue
       if (kindOf(pin.cid) === 'chunk') keys.add(digestKey(digestOf(pin.cid)))
       else {
         for await (const { digest } of treeBlocks(pin.cid, storedBlocks(store), walk))
@@ -217,6 +239,11 @@ export class PrivacyGuard {
     }
     return false
   }
+}
+
+/** The claim of a name is its publisher and label. See `idOfName`. */
+function publisherOf(claimant: string): string {
+  return claimant.split(' ')[0]!
 }
 
 function privateError(cid: CID, what: string): DpsError {
