@@ -938,15 +938,28 @@ const KINDS = {
     hint: ({ cid }) =>
       `a copy that stays unconfirmed for exchange.repair_after is replaced. See when each copy was last confirmed: dps-node stat ${cid}`,
   }),
-  'name-not-updated': node<{ count: number; label: string; version: number; reason: string }>({
+  'name-not-updated': node<{
+    count: number
+    label: string
+    version: number
+    reason: string
+    isTooLarge: boolean
+    isOwn: boolean
+  }>({
     summary: 'The newest version of a followed name is too large, private or unreachable.',
     title: 'A followed name is out of date',
     serviceId: 'files',
     action: 'review',
     message: ({ count, label, version, reason }) =>
       `could not take version ${version} of the name ${label}: ${reason}${count > 1 ? `. ${count} names are out of date in total` : ''}`,
-    hint: () =>
-      'the node keeps the previous version and tries again. If it is too large, pin the ticket again with a higher --max-size, or raise exchange.quota. To list the names, run: dps-node pin ls',
+    hint: ({ isTooLarge, isOwn }) => {
+      const advice = isOwn
+        ? ' To replace that version, publish the files again with the same --as.'
+        : isTooLarge
+          ? ' If it exceeds a limit, pin the ticket again with a higher --max-size, or raise exchange.quota.'
+          : ''
+      return `the node keeps the previous version and tries again.${advice} To list the names, run: dps-node pin ls`
+    },
   }),
 
   // ---- Devices

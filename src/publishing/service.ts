@@ -83,9 +83,11 @@ import {
 import {
   type ChunkStore,
   type ChunkStoreView,
+  claimedBy,
   claimsOf,
   ENDED_AT,
   type Lease,
+  type Pin,
   type PinClaim,
   type References,
 } from '../store/index.js'
@@ -547,18 +549,23 @@ export class FilesService {
       const by = idOfName(named.newest)
       for (const version of versions) listed.add(`${version} ${by}`)
       const pin = named.version > 0 ? await references.pinOf(cid) : undefined
-      const { name = '', createdAt = Date.now(), expiresAt } = pin ?? {}
-      const status =
-        pin && orders!.statusOf({ ...pin, claims: [{ by, ...(expiresAt && { expiresAt }) }] })
+      const own = pin && withClaims(pin, (claim) => claim.by === by)
+      const { name = '', createdAt = Date.now(), expiresAt } = own ?? {}
+      const status = own && orders!.statusOf(own)
       const what = await this.#pinned(cid)
       yield { cid, name, ...what, createdAt, expiresAt, ...status, state, publisher, label, named }
     }
     for (const pins of [references.pins(), withEnded ? references.endedPins() : []]) {
-      for await (const pin of pins) {
+      for await (const whole of pins) {
         signal?.throwIfAborted()
-        // A name is listed once, even while an old version is still served.
-        const isListed = ({ by }: PinClaim) => listed.has(`${formatCid(pin.cid)} ${by}`)
-        if (listed.size > 0 && pin.expiresAt !== ENDED_AT && claimsOf(pin).every(isListed)) continue
+        // A name is listed once, even while an old version is still served. Another row for the same
+        // CID shows only the other reasons to keep it.
+        const isListed = ({ by }: PinClaim) => listed.has(`${formatCid(whole.cid)} ${by}`)
+        const isOther = (claim: PinClaim) =>
+          !isListed(claim) && (claim.expiresAt ?? Infinity) > Date.now()
+        const isShared = whole.expiresAt !== ENDED_AT && whole.claims?.some(isListed)
+        const pin = isShared ? withClaims(whole, isOther) : whole
+        if (pin === undefined) continue
         const { cid, name, createdAt } = pin
         // An ended copy has the expiry time 0.
         const expiresAt = pin.expiresAt || undefined
@@ -710,4 +717,11 @@ export class FilesService {
       session.close()
     }
   }
+}
+
+/** Returns a pin as it would be with only some of its claims, or undefined if that leaves none. */
+function withClaims(pin: Pin, isKept: (claim: PinClaim) => boolean): Pin | undefined {
+  const { claims: _, expiresAt: __, ...rest } = pin
+  const claims = claimsOf(pin).filter(isKept)
+  return claims.length === 0 ? undefined : { ...rest, ...claimedBy(claims) }
 }

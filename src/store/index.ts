@@ -43,7 +43,14 @@ export {
 export type { ChunkStoreView, DiskGroup, FreeSpaceQueue } from './multi-disk/joined-chunk-store.js'
 export { type DriveLocation, isOnDriveOf, locationOf } from './multi-disk/physical-drives.js'
 export { type MetaDb, openMeta } from './references/meta.js'
-export { claimsOf, copyName, ENDED_AT, OWNER, type PinClaim } from './references/pin-claims.js'
+export {
+  claimedBy,
+  claimsOf,
+  copyName,
+  ENDED_AT,
+  OWNER,
+  type PinClaim,
+} from './references/pin-claims.js'
 export { References, wasInCluster } from './references/references.js'
 export { openOrRepairMeta, type SavedRows } from './references/repair-meta.js'
 export type { KeptRoot, Pin } from './references/roots.js'

@@ -661,7 +661,7 @@ describe('publish', () => {
       code: 3,
       stdout: `added ${CID} f\n`,
       stderr:
-        'copied to p1 (alpha)\nno copy on p2: not allowed\n' +
+        'copied to p1 (alpha)\nno copy on p2: it responded "not allowed"\n' +
         'hint: a peer accepts copies only from the peer ids in its exchange.allow setting\n' +
         'only 1 of 2 copies made\nnote: the node keeps trying, and its status reports the missing copies\n',
     })

@@ -217,6 +217,43 @@ test('end: the same CID can be published again, but neither by a replay nor by a
   expect([(await it.show(again)).state, await it.ended()]).toEqual(['holds', []])
 })
 
+test('end: a publisher may reuse its ended copy under another name', async () => {
+  const it = await setUp()
+  const site = await it.folder({ index: 'text' })
+  const { publisher } = await it.order(site)
+  const pin = (by: string) => collect(it.files.pinAdd(site.cid, { claim: { by } }))
+  await pin(`${publisher} one`)
+  await it.references.endPin(site.cid, `${publisher} one`)
+  await expect(pin('stranger one')).rejects.toThrow(/private files/)
+  await pin(`${publisher} two`)
+  expect(await it.isServed(site)).toBe(true)
+})
+
+test('end: a copy that is released during the privacy check is not taken for private', async () => {
+  const it = await setUp()
+  const site = await it.folder({ index: 'text' })
+  await it.copy(site)
+  await it.withdraw(site).catch(() => {})
+  const areReferenced = it.references.areReferenced.bind(it.references)
+  vi.spyOn(it.references, 'areReferenced').mockImplementationOnce(async (digests) => {
+    const found = await areReferenced(digests)
+    await it.references.dropEnded()
+    return found
+  })
+  await collect(it.files.pinAdd(site.cid))
+  expect(await it.isServed(site)).toBe(true)
+})
+
+test('quota: a version is offered the space of those that it replaces', async () => {
+  const it = await setUp(1.5 * MB)
+  const version = async (seed: number, sizeBytes = MB) =>
+    it.order(await it.folder({ film: film(seed, sizeBytes) }), { label: 'blog' })
+  // Both are served while the first may have readers.
+  for (const seed of [1, 2]) await it.keep(await version(seed))
+  expect(await it.show(await version(3))).toMatchObject({ state: 'accepts', freeBytes: 1.5 * MB })
+  await expect(it.keep(await version(4, 2 * MB))).rejects.toThrow(/has only 1\.\d MiB left/)
+})
+
 test('end: the oldest withdrawn copies go when the quota is needed', async () => {
   const it = await setUp(2.5 * MB)
   const sites: Content[] = []

@@ -161,6 +161,19 @@ test('an update that changes nothing does not count the versions again', async (
   expect(store.get).not.toHaveBeenCalled()
 })
 
+test('a publisher whose own version is lost is not told to raise a limit', async () => {
+  const publisher = await new KeeperSwarm(BRISK_MS).add()
+  const cid = await publish(publisher)
+  await publisher.keeper.stop()
+  await publisher.references.unpin(cid)
+  vi.spyOn(publisher.files, 'pinAdd').mockImplementation(() => {
+    throw new DpsError('NOT_FOUND', 'nobody has it')
+  })
+  await publisher.restart()
+  const fact = await eventually('a failure', () => publisher.keeper.facts()[0] as never)
+  expect(fact).toMatchObject({ code: 'name-not-updated', isOwn: true, isTooLarge: false })
+})
+
 test('a survey ignores a newer order that has the same CID under another label', async () => {
   const publisher = await new KeeperSwarm().add()
   const order = publisher.orderOf(await publisher.publish(1))!

@@ -33,9 +33,12 @@ test('name plan: a move keeps the copies and the end, unless it has new ones', (
 test('name plan: the same content is a new version only after the name has ended', () => {
   const same = { ...wish, cid: one! }
   expect(termsOfMove(previous, same, time)).toMatchObject({ version: 7, publishedAtMs: 400 })
-  for (const end of [{ isEnded: true }, { expiresAtMs: 999 }]) {
+  for (const end of [
+    { isEnded: true, copies: 0 },
+    { expiresAtMs: 999, copies: 2 },
+  ]) {
     const terms = termsOfMove({ ...previous, ...end }, same, time)
-    expect(terms).toMatchObject({ version: 8, copies: 0, isTtl: false })
+    expect(terms).toMatchObject({ version: 8, copies: end.copies, isTtl: false })
   }
 })
 

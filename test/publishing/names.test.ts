@@ -193,6 +193,27 @@ test('names: followers pass on updates and the end, and cannot be rolled back', 
   await untilAt(far, (await publish(back)).cid)
 })
 
+test('names: a follower takes what another publisher has ended, and lists its own pin apart', async () => {
+  const [first, second] = [await start(), await start()]
+  const bytes = randomBytes(1_000)
+  const { cid } = await publish(first, bytes)
+  const follower = await startFollower(first)
+  await first.client.content.pinRemove({ label })
+  await untilListed(follower, [{ named: { state: 'ended' } }, { cid, state: 'withdrawn' }])
+  await publish(second, bytes, { ttlMs: YEAR_MS })
+  await connect(follower, second)
+  await follow(follower, second)
+
+  await collect(follower.client.content.pinAdd({ cid }))
+  await second.client.publish(bytes)
+  for (const peer of [follower, second]) {
+    expect((await pinsOf(peer)).slice(-2)).toMatchObject([
+      { cid, label, expiresAt: expect.stringMatching(/^2/) },
+      { cid, label: '', state: 'pinned', expiresAt: '' },
+    ])
+  }
+})
+
 test('names: a follower keeps its version if the next is too large, private or unreachable', async () => {
   const publisher = await start()
   const stranger = await startStranger(publisher)

@@ -53,7 +53,7 @@ function nameText(pin: PinListResponse, named: NamePin): string {
   const progress = {
     updating: `fetching version ${newest!.version}`,
     failed: `can't take version ${newest!.version}: ${shown(problem)}`,
-    ended: 'ended by its publisher',
+    ended: newest!.endsAtMs > 0 ? 'ended: its --ttl has expired' : 'ended by its publisher',
     current: '',
     '': '',
   }

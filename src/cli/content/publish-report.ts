@@ -13,6 +13,13 @@ import { count, entries, grouped, localMinute, shown, transferred } from '../out
 
 /** Codes of the notices that don't affect the exit code. */
 const HARMLESS = ['SKIPPED', 'KEPT']
+/** Codes with which a peer refuses a copy. Its message is quoted, because it calls itself "this node". */
+const REFUSALS = [
+  'PERMISSION_DENIED',
+  'RESOURCE_EXHAUSTED',
+  'FAILED_PRECONDITION',
+  'ALREADY_EXISTS',
+]
 /** Maximum number of excluded entries that the text output lists. */
 const EXCLUDED_SHOWN_MAX = 10
 
@@ -197,9 +204,10 @@ export class PublishReport {
 
   #printCopies(): void {
     const context = this.#context
-    for (const { peerId, where, error } of this.#copies) {
+    for (const { peerId, where, error, code } of this.#copies) {
       const place = where === '' ? peerId : `${peerId} (${where})`
-      context.noteAsIs(error === '' ? `copied to ${place}` : `no copy on ${place}: ${error}`)
+      const why = REFUSALS.includes(code) ? `it responded "${error}"` : error
+      context.noteAsIs(error === '' ? `copied to ${place}` : `no copy on ${place}: ${why}`)
     }
     if (this.#copies.some(({ code }) => code === 'PERMISSION_DENIED')) {
       context.note(

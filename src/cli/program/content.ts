@@ -212,7 +212,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
   act(
     leaf(
       pin,
-      'add <cid|path...>',
+      'add <cid|ticket|path...>',
       'fetch content and keep it on this node; for a folder in the drive, this includes files added later',
       'pin add /photos',
     )

@@ -46,7 +46,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   'repair ls': ['Exits with 3 if any file cannot be read.'],
   'node remove': ['Pins and published files without a policy stay on the node.'],
   get: [
-    "With --force, a folder is merged into an existing one: files that already have the right content are left untouched, and local files that aren't in the source are listed and kept. A file never replaces a folder, or vice versa.",
+    "With --force, a folder is merged into an existing one: files that already have the right content are left untouched, and local files that aren't in the source are listed and kept. A file never replaces a folder, or vice versa; a ticket from publish --as renames the local entry to NAME.kept-… instead.",
   ],
   publish: [
     'A CID is announced to other peers, so it is not a secret: anyone who can reach this node can fetch what you publish.',

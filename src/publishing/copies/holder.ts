@@ -139,7 +139,9 @@ export class CopyHolder {
     if (order !== undefined) return { state: 'accepts', order }
     if (this.#fetching.has(keyOf(shown))) return { state: 'fetching' }
     await this.#admit(shown)
-    return { state: 'accepts', freeBytes: await this.#space.offer(shown) }
+    // A version may take the space of the ones that it replaces, as in `store`.
+    const freeBytes = await this.#space.offer({ ...shown, replaces: shown.label })
+    return { state: 'accepts', freeBytes }
   }
 
   /**

@@ -18,8 +18,8 @@ export interface NameWish {
 export type NameTerms = Omit<OrderTerms, 'publisher' | 'sequence'>
 
 /**
- * Returns the terms with which a name moves. A name that has ended starts again without its earlier
- * copies and end, and unchanged content is not a new version.
+ * Returns the terms with which a name moves. Unchanged content is not a new version. A name that has
+ * ended starts again without its end, and without its copies only if they were withdrawn.
  *
  * @param time.orderMs lifetime of an order without a TTL
  */
@@ -34,7 +34,7 @@ export function termsOfMove(
   const endMs = ttlMs ? nowMs + ttlMs : keptEndMs
   return {
     ...wish,
-    copies: copies ?? live?.copies ?? 0,
+    copies: copies ?? previous?.copies ?? 0,
     isTtl: endMs !== undefined,
     expiresAtMs: endMs ?? nowMs + orderMs,
     version: same?.version ?? (previous?.version ?? 0) + 1,

@@ -443,8 +443,11 @@ export class KeptNames {
     if (first === undefined) return []
     const { label: untrusted, version } = statusOf(first.order)
     const label = isNameLabel(untrusted) ? untrusted : 'with an invalid label'
-    const { message: reason } = this.#failureOf(first)!.error
-    return [{ code: 'name-not-updated', count: failed.length, label, version, reason }]
+    const { message: reason, code } = this.#failureOf(first)!.error
+    const isTooLarge = code === 'RESOURCE_EXHAUSTED'
+    const isOwn = first.order.publisher === this.#components.peerId
+    const count = failed.length
+    return [{ code: 'name-not-updated', count, label, version, reason, isTooLarge, isOwn }]
   }
 
   /**
@@ -714,7 +717,7 @@ export class KeptNames {
 
 function statusOf(order: CopyOrder): NameStatus {
   const { publisher, label = '', version = 0, publishedAtMs = 0, copies } = order
-  const endsAtMs = order.isTtl ? order.expiresAtMs : 0
+  const endsAtMs = order.isTtl && !order.isEnded ? order.expiresAtMs : 0
   return {
     publisher,
     label,
