@@ -106,12 +106,15 @@ export class PrivacyGuard {
     let strangers = [...new Set([from ?? [], sources].flat())].filter((id) => !isMember(id))
     const limit = new Limit(REQUESTS_AT_ONCE)
     let ended: Set<string> | undefined
+    // The root of a name is no secret, and the sources may be those of an earlier fetch of it.
+    let mustSearch = by !== OWNER && from === undefined
     const requireSent = async (secrets: CID[]) => {
       if (secrets.length > 0) ended ??= await this.#endedBlocks(root, by, options)
       const cids = secrets.filter((cid) => !ended?.has(digestKey(digestOf(cid))))
-      // The root of a publisher's order is no secret, even if its block is private here.
-      if (strangers.length === 0 && cids.length > 0 && (by !== OWNER || !cids[0]!.equals(root)))
-        strangers = await this.#strangersWith(root, options)
+      if (cids.length > 0 && (mustSearch || (strangers.length === 0 && !cids[0]!.equals(root)))) {
+        strangers = [...new Set([...strangers, ...(await this.#strangersWith(root, options))])]
+        mustSearch = false
+      }
       let isRefused = false
       const ask = async (cid: CID) => {
         if (!isRefused && !(await this.#isSentBy(strangers, cid, options))) isRefused = true
