@@ -54,6 +54,7 @@ const PARTS = {
       ...indexesOf('store', 'vault'),
       'src/cli/api/named-target.ts',
       'src/cli/content/named-get.ts',
+      'src/cli/content/older-version.ts',
       'src/cli/content/serve.ts',
       'src/cli/content/temporary-get.ts',
       'src/cli/local/write-saved.ts',
