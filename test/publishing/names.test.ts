@@ -309,7 +309,9 @@ test('names: get explains a version number that has gone down', async () => {
     publisher: { peerId: idOf(publisher), addrs: [] },
   })
   const options = { cwd: tempDir(), env: { HOME: tempDir() } }
-  const get = () => cli(['--data-dir', publisher.dataDir, 'get', ticket, '--force'], options)
+  // The publisher needs no response, and a node without peers searches until its timeout.
+  const args = ['--data-dir', publisher.dataDir, 'get', ticket, '--force', '--timeout', '1s']
+  const get = () => cli(args, options)
   await publish(publisher)
   await publish(publisher)
   await get()
