@@ -24,7 +24,7 @@ export type KeeperPeer = Awaited<ReturnType<KeeperSwarm['add']>>
 export class KeeperSwarm {
   /** Added to the system time. */
   aheadMs = 0
-  /** A further jump of the clock that has not been confirmed. */
+  /** Another jump of the clock that has not been confirmed. */
   unconfirmedMs = 0
   readonly #keepers = new Map<string, { keeper: CopyKeeper; files: FilesService }>()
   readonly #stores: MemoryChunkStore[] = []
@@ -102,7 +102,7 @@ export class KeeperSwarm {
         await peer.keeper.stop()
         await start(new Map(rows ?? peer.rows))
       },
-      /** Goes offline for good. */
+      /** Goes offline permanently. */
       async leave() {
         await peer.keeper.stop()
         await stopHost()
