@@ -135,6 +135,14 @@ test('the limit on entries applies to every version of a followed name', async (
   expect([reason, await other.pins(first)]).toEqual(['the folder has more than 3 entries', true])
 })
 
+test('the timeout of `pin add` also applies to the search for the content', async () => {
+  const { publisher, other } = await pair()
+  const cid = await publish(publisher)
+  const pinAdd = vi.spyOn(other.files, 'pinAdd')
+  await follow(other, publisher, { timeoutMs: 54_321 })
+  expect(pinAdd.mock.calls[0]).toMatchObject([cid, { timeoutMs: 54_321 }, {}])
+})
+
 test('an update that changes nothing does not count the versions again', async () => {
   const { publisher, other } = await pair()
   const book = new OrderBook({ put: async () => {}, del: async () => {} } as never)

@@ -29,7 +29,7 @@ export interface NameVersionsComponents {
   /** Fetches and pins content as `pin add` does, which includes its privacy check. */
   pinAdd(
     cid: CID,
-    pin: Partial<FetchPin> & { maxEntries?: number },
+    pin: Partial<FetchPin> & { maxEntries?: number; timeoutMs?: number },
     signal: AbortSignal,
   ): AsyncIterable<FetchEvent>
   quotaBytes: number
@@ -65,16 +65,15 @@ export class NameVersions {
    */
   async take(
     { order, follow }: NameRecord,
-    {
-      signal,
-      onEvent,
-    }: { signal: AbortSignal; onEvent?: ((event: FetchEvent) => void) | undefined },
+    options: { signal: AbortSignal; timeoutMs?: number; onEvent?: (event: FetchEvent) => unknown },
   ): Promise<void> {
+    const { signal, timeoutMs, onEvent } = options
     const { book, holder, references, pinAdd, peerId } = this.#components
     const claim = claimOf(order)
     const keep = async (pin: Partial<FetchPin>) => {
       const entries = follow?.maxEntries && { maxEntries: follow.maxEntries }
-      for await (const event of pinAdd(order.cid, { ...pin, ...entries }, signal)) onEvent?.(event)
+      const request = { ...pin, ...entries, ...(timeoutMs && { timeoutMs }) }
+      for await (const event of pinAdd(order.cid, request, signal)) onEvent?.(event)
     }
     const pin = await references.pinOf(order.cid)
     const own = pin && claimsOf(pin).find(({ by }) => by === claim.by)

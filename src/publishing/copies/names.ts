@@ -91,7 +91,7 @@ export interface FollowRequest extends PublicationName {
   sizeBytesMax: number
   /** Maximum number of entries in one version, or 0 for the default. */
   maxEntries: number
-  /** How long to search for the name, or 0 for the default. */
+  /** How long to search for the name, and then for its content, or 0 for the default. */
   timeoutMs: number
 }
 
@@ -266,7 +266,7 @@ export class KeptNames {
         try {
           Object.assign(record, { follow, isUnpinned: undefined })
           await book.saveName(record)
-          await this.#takeNewest(record, signal, (event) => {
+          await this.#takeNewest(record, { signal, timeoutMs }, (event) => {
             // The publisher must not be able to raise the limit by overstating the size.
             if (event.type === 'summary') follow.sizeBytesMax = chosen ?? defaultLimitBytes(event)
             push(event)
@@ -290,7 +290,7 @@ export class KeptNames {
   /** Takes the newest version, and starts again if the name moves meanwhile. */
   async #takeNewest(
     record: NameRecord,
-    signal: AbortSignal,
+    { signal, timeoutMs }: { signal: AbortSignal; timeoutMs: number },
     onEvent: (event: FetchEvent) => unknown,
   ) {
     for (;;) {
@@ -299,7 +299,7 @@ export class KeptNames {
         throw new DpsError('NOT_FOUND', 'this name has ended, so there is nothing to follow')
       try {
         return await this.#progressOf(order).transferring(order.cid, signal, (signal) =>
-          this.#versions.take(record, { signal, onEvent }),
+          this.#versions.take(record, { signal, timeoutMs, onEvent }),
         )
       } catch (error) {
         if (signal.aborted || record.order === order) throw error
