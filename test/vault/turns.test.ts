@@ -4,6 +4,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, delay, raceSignal } from '../../src/base/index.js'
 import { type Contender, Turns } from '../../src/vault/member/turns.js'
+import { VaultWriter } from '../../src/vault/member/writer.js'
 import { BlobIndex } from '../../src/vault/repository/blob-index.js'
 import { PackReader } from '../../src/vault/repository/pack-reader.js'
 import { Packer } from '../../src/vault/repository/packer.js'
@@ -141,14 +142,23 @@ function countChunkReads(): () => number {
 /** Decides whether the scheduled recall, or the one that a command waits for, gets its turn first. */
 function orderRecalls({ isAskedFirst }: { isAskedFirst: boolean }): void {
   const { take } = Turns.prototype
+  const { run } = VaultWriter.prototype
   let hasBegun = false
-  const spy = vi.spyOn(Turns.prototype, 'take')
-  onTestFinished(() => spy.mockRestore())
-  spy.mockImplementation(async function (this: Turns<Contender>, contender, options) {
+  const taking = vi.spyOn(Turns.prototype, 'take')
+  taking.mockImplementation(async function (this: Turns<Contender>, contender, options) {
     const isRecall = contender.task === 'recall'
     if (isRecall && contender.isAsked === isAskedFirst) hasBegun = true
     while (isRecall && !hasBegun) await delay(20, options)
     return take.call(this, contender, options)
+  })
+  // No recall is scheduled once the writer knows of the command's.
+  const running = vi.spyOn(VaultWriter.prototype, 'run')
+  running.mockImplementation(async function (this: VaultWriter, request, options) {
+    while (!isAskedFirst && !hasBegun && request.task === 'recall') await delay(20, options)
+    return run.call(this, request, options)
+  })
+  onTestFinished(() => {
+    for (const spy of [taking, running]) spy.mockRestore()
   })
 }
 
