@@ -140,7 +140,8 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     await protect()
     const files = new Files()
     await files.put(server, 8 * MIB)
-    await publish(server, [await fileOf(70 * MIB, 1)])
+    // With the seed of the drive's file, the pin could be repaired from that.
+    await publish(server, [await fileOf(70 * MIB, 99)])
     await server.stop()
     const { folder } = fullestOf(disks)
     const chunks = join(folder, 'pins', 'chunks')
