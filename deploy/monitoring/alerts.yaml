@@ -603,7 +603,7 @@ groups:
         for: 30s
         labels: { severity: warning }
         annotations:
-          summary: "The newest version of a followed name is too large, private or unreachable."
+          summary: "The newest version of a published or followed name is too large, private or unreachable."
           description: 'For the place and the remedy, run `dps-node status`.'
 
       - alert: DpsSyncAsking

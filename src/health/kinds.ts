@@ -946,8 +946,9 @@ const KINDS = {
     isTooLarge: boolean
     isOwn: boolean
   }>({
-    summary: 'The newest version of a followed name is too large, private or unreachable.',
-    title: 'A followed name is out of date',
+    summary:
+      'The newest version of a published or followed name is too large, private or unreachable.',
+    title: "A name's newest version is missing",
     serviceId: 'files',
     action: 'review',
     message: ({ count, label, version, reason }) =>

@@ -523,8 +523,9 @@ export class FilesService {
   async withdraw(cid: CID, options: AbortOptions = {}): Promise<Unpinned> {
     const { orders, references } = this.#components
     const tellHolders = orders?.watchWithdrawal(cid)
+    const hadCopies = await orders?.withdraw(cid)
     const names = (await orders?.names.unpinAt(cid)) ?? []
-    const wasOrdered = (await orders?.withdraw(cid)) || names.length > 0
+    const wasOrdered = hadCopies || names.length > 0
     await this.pinRemove(cid, options).catch((error) => {
       if (!wasOrdered || toDpsError(error).code !== 'NOT_FOUND') throw error
     })

@@ -205,6 +205,8 @@ describe('a restored publisher', () => {
     await publisher.restart(backup)
     await untilPinned(publisher, forgotten)
     await eventually('the withdrawal', async () => !(await publisher.pins(withdrawn)))
+    await eventually('the raised order', () => publisher.orderOf(raised)!.copies === 3)
+    expect(await collect(publisher.references.endedPins())).toMatchObject([{ cid: withdrawn }])
     expect(publisher.keeper.describe(raised).copiesWanted).toBe(3)
     await publisher.withdraw(forgotten)
     await eventually('the end', async () => !(await holder.pins(forgotten)))
@@ -272,7 +274,7 @@ describe('a restored publisher', () => {
     const claim = { by: `${publisher.peerId} blog` }
     await publisher.references.pin(named, { claim })
     await publisher.references.pin(republished)
-    if (aheadMs === 0) await publisher.restart()
+    await publisher.restart()
     for (const cid of [republished, named]) await show(holder, publisher, cid)
     await eventually('both withdrawals are applied', () => {
       const isEnded = [republished, named].every((cid) => publisher.orderOf(cid)!.isEnded)
@@ -295,8 +297,42 @@ describe('a restored publisher', () => {
     await publisher.restart(backup)
     await publisher.withdraw(cid)
     await holder.restart()
+    await publisher.restart()
     await eventually('the end', async () => !(await holder.pins(cid)))
     expect(await publisher.pins(cid)).toBe(false)
+  })
+
+  test.each([0, DAY_MS / 2])(
+    'keeps a `pin rm` against a forgotten order from a clock that was %i ms ahead',
+    async (aheadMs) => {
+      const { swarm, publisher, holder } = await friends(1)
+      swarm.aheadMs = aheadMs
+      const cid = await publisher.publish(1)
+      swarm.aheadMs = 1_000
+      await holder.keeper.stop()
+      // The backup has only the pin.
+      await publisher.references.unpin(cid)
+      await publisher.references.pin(cid)
+      await publisher.restart(new Map())
+      await publisher.withdraw(cid)
+      await holder.restart()
+      await publisher.restart()
+      await eventually('the end', async () => !(await holder.pins(cid)))
+      expect(await publisher.pins(cid)).toBe(false)
+    },
+  )
+
+  test('does not overrule a new order with one from the backup that has run out', async () => {
+    const { swarm, publisher, holder } = await friends(1)
+    const cid = await publisher.publish(1, { ttlMs: DAY_MS })
+    const backup = new Map(publisher.rows)
+    swarm.aheadMs = 2 * DAY_MS
+    await publisher.restart(new Map())
+    await publisher.references.pin(cid)
+    await again(publisher, cid, 1)
+    await publisher.restart(backup)
+    await show(holder, publisher, cid)
+    expect(publisher.orderOf(cid)!.isTtl).toBe(false)
   })
 
   test('learns more orders than fit on a page, but no expired one, and nobody else can list them', async () => {

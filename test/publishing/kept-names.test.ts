@@ -4,18 +4,29 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
-import { expect, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { DAY_MS, DpsError } from '../../src/base/index.js'
 import { parseCid } from '../../src/content/index.js'
+import { PROBLEM_KINDS } from '../../src/health/kinds.js'
+import { CallClient, CallServer } from '../../src/network/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { encodeAnswer, signOrder } from '../../src/publishing/copies/codec.js'
+import {
+  decodeNameReply,
+  encodeAnswer,
+  encodeNameQuery,
+  encodeNameReply,
+  RESOLVE_NAME,
+  signOrder,
+} from '../../src/publishing/copies/codec.js'
 import { ORDER_MS } from '../../src/publishing/copies/holder.js'
 import { NameVersions } from '../../src/publishing/copies/name-versions.js'
 import type { FollowRequest } from '../../src/publishing/copies/names.js'
 import { OrderBook } from '../../src/publishing/copies/order-book.js'
-import { CopySurvey } from '../../src/publishing/copies/survey.js'
+import { COPIES_PROTOCOL, CopySurvey } from '../../src/publishing/copies/survey.js'
+import { deferred } from '../gateway/fakes.js'
+import { startHost } from '../network/host-support.js'
 import { at, collect, summaryOf } from '../support/files.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { type KeeperPeer, KeeperSwarm } from './keeper-support.js'
 
 const label = 'blog'
@@ -44,14 +55,6 @@ function follow(peer: KeeperPeer, publisher: KeeperPeer, more: Partial<FollowReq
   return collect(
     peer.keeper.names.follow({ ...defaults, publisher: publisher.peerId, label, ...more }),
   )
-}
-
-function deferred<T>() {
-  let resolve!: (value: T) => void
-  const promise = new Promise<T>((settle) => {
-    resolve = settle
-  })
-  return { promise, resolve }
 }
 
 async function pair({ isFriend = false, graceMs = BRISK_MS } = {}) {
@@ -180,6 +183,179 @@ test('a publisher whose own version is lost is not told to raise a limit', async
   await publisher.restart()
   const fact = await eventually('a failure', () => publisher.keeper.facts()[0] as never)
   expect(fact).toMatchObject({ code: 'name-not-updated', isOwn: true, isTooLarge: false })
+  const { title, summary } = PROBLEM_KINDS.get('name-not-updated')!
+  expect([title, summary]).toEqual([
+    expect.not.stringMatching(/follow/),
+    expect.stringMatching(/published/),
+  ])
+})
+
+describe('a restored publisher', () => {
+  const isKept = async (peer: KeeperPeer, cid: CID) =>
+    (await collect(peer.references.endedPins())).some((pin) => pin.cid.equals(cid))
+
+  /** Takes a backup of a followed name. After `restore`, the follower is offline until it restarts. */
+  async function backedUp() {
+    const { swarm, publisher, other, name } = await pair()
+    const first = await publish(publisher)
+    await follow(other, publisher)
+    const backup = new Map(publisher.rows)
+    const untilFollowed = (cid: CID) =>
+      eventually('the version', async () =>
+        (await other.keeper.names.servedOf(name))?.cid.equals(cid),
+      )
+    const restore = async () => {
+      const { bytes } = publisher.keeper.names.orderOf(name)!
+      await eventually('the order', () =>
+        Buffer.from(bytes).equals(other.keeper.names.orderOf(name)!.bytes),
+      )
+      await Promise.all([other.keeper.stop(), publisher.keeper.stop()])
+      for (const { cid } of await collect(publisher.references.pins()))
+        await publisher.references.unpin(cid)
+      await publisher.references.pin(first, { claim: { by: `${publisher.peerId} ${label}` } })
+      await publisher.restart(backup)
+    }
+    return { swarm, publisher, other, name, first, restore, untilFollowed }
+  }
+
+  test.each([
+    ['is still ahead', 0, 1],
+    ['has been caught up with', 2 * DAY_MS, 1],
+    ['was ahead for many versions', 0, 12],
+  ])(
+    'keeps its new version after a restart, against a clock that %s',
+    async (_, laterMs, count) => {
+      const { swarm, publisher, other, name, restore, untilFollowed } = await backedUp()
+      swarm.aheadMs = DAY_MS
+      for (let i = 0; i < count; i++) await publish(publisher)
+      await restore()
+      swarm.aheadMs = 0
+      const cid = await publish(publisher)
+      swarm.aheadMs = laterMs
+      await publisher.restart()
+      await other.restart()
+      await untilFollowed(cid)
+      expect((await publisher.keeper.names.servedOf(name))?.cid).toEqual(cid)
+    },
+  )
+
+  test('keeps the end of its name after a restart, against a clock that was ahead', async () => {
+    const { swarm, publisher, other, name, first, restore } = await backedUp()
+    swarm.aheadMs = DAY_MS
+    await publish(publisher)
+    await restore()
+    swarm.aheadMs = 0
+    await publisher.keeper.names.unpinAt(first)
+    await publisher.restart()
+    await other.restart()
+    await eventually('the end', () => other.keeper.names.orderOf(name)!.isEnded)
+  })
+
+  test('takes a later version although the clock was ahead, and keeps its own until it publishes', async () => {
+    const { swarm, publisher, other, name, first, restore } = await backedUp()
+    swarm.aheadMs = DAY_MS
+    const later = await publish(publisher)
+    await restore()
+    swarm.aheadMs = 0
+    const retired = vi.spyOn(NameVersions.prototype, 'retireOld')
+    cleanUp(() => retired.mockRestore())
+    await other.restart()
+    await eventually('the later version', () => publisher.pins(later))
+    await other.keeper.stop()
+    retired.mockClear()
+    await publisher.restart()
+    await eventually('nothing is left to retire', () =>
+      retired.mock.settledResults.some(({ value }) => value === Infinity),
+    )
+    expect(publisher.keeper.names.orderOf(name)!.cid).toEqual(later)
+    expect(await publisher.pins(first)).toBe(true)
+    await publish(publisher)
+    await eventually('its release', async () => !(await publisher.pins(first)))
+  })
+
+  test('stops serving a name that was ended after the backup, but keeps the content', async () => {
+    const { publisher, other, first, restore } = await backedUp()
+    await publisher.keeper.names.unpinAt(first)
+    await restore()
+    await other.restart()
+    await eventually('the end', async () => !(await publisher.pins(first)))
+    await publisher.keeper.stop()
+    expect(await isKept(publisher, first)).toBe(true)
+  })
+
+  test.each([
+    ['ends a forgotten name whose content it has unpinned since', true],
+    ['learns a name that was published after the `pin rm` in its backup', false],
+  ])('%s', async (_, isRemovedLast) => {
+    const { swarm, publisher, other, name } = await pair({ isFriend: true })
+    const cid = await publisher.publish(0)
+    await publisher.restart(new Map())
+    if (!isRemovedLast) await publisher.withdraw(cid)
+    const backup = new Map(publisher.rows)
+    const wish = { label, cid, sizeBytes: 1_000, copies: 1, ttlMs: 0 }
+    await publisher.keeper.names.publish(wish, (claim) => publisher.references.pin(cid, { claim }))
+    await publisher.keeper.issue(wish)
+    await other.keeper.stop()
+    await publisher.restart(backup)
+    swarm.aheadMs = 1_000
+    await (isRemovedLast ? publisher.withdraw(cid) : publisher.references.unpin(cid))
+    await other.restart()
+    await publisher.restart()
+    const order = await eventually('the name', () => publisher.keeper.names.orderOf(name))
+    expect(order.isEnded).toBe(isRemovedLast)
+    await eventually('the pins', async () => {
+      return ![await publisher.pins(cid), await other.pins(cid)].includes(isRemovedLast)
+    })
+  })
+})
+
+test('a name that ended long ago is no longer searched for, except by its followers', async () => {
+  const { swarm, publisher, other } = await pair()
+  const cid = await publish(publisher)
+  await follow(other, publisher)
+  await publisher.keeper.names.unpinAt(cid)
+  await eventually('the end', async () => !(await other.pins(cid)))
+  swarm.aheadMs = 3 * ORDER_MS
+  const searches: number[] = []
+  for (const peer of [other, publisher]) {
+    await peer.keeper.stop()
+    const resolve = vi.spyOn(peer.resolver, 'resolve')
+    const announced = vi.spyOn(peer.discovery, 'provideLater')
+    await peer.restart()
+    // The first search begins along with the first update.
+    await eventually('an update', () => announced.mock.calls.length > 0)
+    await peer.keeper.stop()
+    searches.push(resolve.mock.calls.length)
+  }
+  expect(searches).toEqual([1, 0])
+})
+
+test('a stranger learns neither the name nor the content of what a node follows', async () => {
+  const { publisher, other, name } = await pair()
+  const cid = await publish(publisher)
+  await follow(other, publisher)
+  const { host } = await startHost()
+  const asked = deferred<Buffer>()
+  const answer = async ({ payload }: { payload: Uint8Array }) => {
+    asked.resolve(Buffer.from(payload))
+    return { payload: encodeNameReply(undefined) }
+  }
+  const init = { protocol: COPIES_PROTOCOL, maxBodyBytes: 0 }
+  const components = { streams: host, log: silentLog }
+  const server = new CallServer(components, { ...init, handlers: { [RESOLVE_NAME]: answer } })
+  const calls = new CallClient(components, init)
+  await server.start()
+  for (const part of [server, calls]) cleanUp(() => part.stop())
+  await host.connect(other.addr)
+  await other.keeper.names.greet(host.peerId, new AbortController().signal)
+  const request = await asked.promise
+  for (const secret of [label, name.publisher, cid.bytes])
+    expect(request.includes(Buffer.from(secret))).toBe(false)
+
+  const ask = async (payload: Uint8Array) =>
+    decodeNameReply(name, (await calls.call(other.peerId, RESOLVE_NAME, { payload })).payload)
+  expect(await ask(request)).toBeUndefined()
+  expect((await ask(encodeNameQuery(name, host.peerId)))?.cid).toEqual(cid)
 })
 
 test('a survey ignores a newer order that has the same CID under another label', async () => {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { HOUR_MS, isNameLabel } from '../../src/base/index.js'
 import { cidOf, sha256 } from '../../src/content/index.js'
 import type { CopyOrder } from '../../src/publishing/copies/codec.js'
-import { sequenceAfter, termsOfMove } from '../../src/publishing/copies/name-plan.js'
+import { searchPauseMs, sequenceAfter, termsOfMove } from '../../src/publishing/copies/name-plan.js'
 import { RecentReaders } from '../../src/publishing/copies/recent-readers.js'
 
 const [one, two] = ['1', '2'].map((text) => cidOf('chunk', sha256(Buffer.from(text))))
@@ -46,6 +46,13 @@ test('name plan: the sequence rises even if the counter was lost or the clock wa
   expect(sequenceAfter(undefined, 1_000)).toBe(1_000)
   expect(sequenceAfter(previous, 1_000)).toBe(1_000)
   expect(sequenceAfter(previous, 100)).toBe(501)
+})
+
+test('name plan: an ended name is searched for only once a day', () => {
+  const state = { isEnded: false, isInformed: false, searches: 0 }
+  expect(searchPauseMs(state)).toBe(5_000)
+  expect(searchPauseMs({ ...state, isInformed: true })).toBe(3_600_000)
+  expect(searchPauseMs({ ...state, isEnded: true })).toBe(86_400_000)
 })
 
 test('name plan: a label is never a path, a ticket or a CID', () => {

@@ -1,10 +1,11 @@
 /** How the book stores the orders of names. */
 import { expect, test } from 'vitest'
-import type { Table } from '../../src/base/index.js'
+import { DAY_MS, type Table } from '../../src/base/index.js'
 import { cidOf, formatCid, sha256 } from '../../src/content/index.js'
 import { newIdentity } from '../../src/network/index.js'
 import { silentLog } from '../../src/observability/index.js'
-import { signOrder } from '../../src/publishing/copies/codec.js'
+import { decodeOrder, signOrder } from '../../src/publishing/copies/codec.js'
+import { joinDecisions, knowsDecision } from '../../src/publishing/copies/decisions.js'
 import { keyOf, OrderBook } from '../../src/publishing/copies/order-book.js'
 
 const { peerId: publisher, privateKey } = await newIdentity()
@@ -37,6 +38,34 @@ test('order book: a name never moves back, and is separate from other orders for
   expect(loaded.name(old)).toMatchObject({ order: { sequence: 2 }, isUnpinned: true })
   expect(loaded.list(old.cid)).toHaveLength(3)
   expect(loaded.versions(old).map(({ order }) => loaded.isSuperseded(order))).toEqual([true])
+})
+
+test("order book: a publisher's orders include each name once, and nothing that was deleted", async () => {
+  const book = await bookOf(new Map())
+  const sequences = () =>
+    book
+      .ordersOf(publisher)
+      .map(({ sequence }) => sequence)
+      .sort()
+  const [plain] = [await book.put(await orderOf('a', 1, '')), await book.put(await orderOf('a', 2))]
+  expect(sequences()).toEqual([1, 2])
+  const name = await book.putName(await orderOf('b', 3))
+  expect([sequences(), book.ordersOf('another')]).toEqual([[1, 2, 3], []])
+  await Promise.all([book.delete(plain), book.deleteName(name)])
+  expect(sequences()).toEqual([2])
+})
+
+test('order book: a thousand decisions fit into an order, and a jump of the clock stays visible', async () => {
+  const startMs = Date.UTC(2030, 0)
+  const times = Array.from({ length: 1_000 }, (_, i) => startMs + (i < 900 ? i : i + 365) * DAY_MS)
+  const decisionsMs = times.reduce<number[]>((list, ms) => joinDecisions(list, [ms, ms]), [])
+  const numbers = { sequence: 2 ** 52, sizeBytes: 2 ** 52, expiresAtMs: 2 ** 52, version: 2 ** 31 }
+  const terms = { ...(await orderOf('a', 1, 'x'.repeat(32))), ...numbers, publishedAtMs: startMs }
+  const signed = await signOrder({ ...terms, decisionsMs }, (bytes) => privateKey.sign(bytes))
+  const order = decodeOrder(signed.bytes)
+  expect(times.filter((ms) => !knowsDecision(order, ms))).toEqual([])
+  expect(knowsDecision(order, startMs + 1_001 * DAY_MS)).toBe(false)
+  expect(knowsDecision(order, times.at(-1)! - 1)).toBe(false)
 })
 
 test('order book: a version that 0.4.0 has stored becomes a name', async () => {

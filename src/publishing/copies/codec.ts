@@ -1,7 +1,7 @@
 /** Signs, encodes and validates the messages of `protos/dps/exchange/v1/copies.proto`. */
 import type { CID } from 'multiformats/cid'
 import { DpsError, decodeMessage, wireBytes } from '../../base/index.js'
-import { cidOf, cidOfBytes, sha256 } from '../../content/index.js'
+import { cidOf, cidOfBytes, digestOf, sha256 } from '../../content/index.js'
 import { type Challenge, decodeChallenge, encodeChallenge } from '../../healing/index.js'
 import { isSignedBy } from '../../signed-history/index.js'
 import {
@@ -40,6 +40,7 @@ export interface OrderTerms {
   label?: string
   publishedAtMs?: number
   version?: number
+  decisionsMs?: number[]
 }
 
 /** Identifies a publication whose CID can change. */
@@ -53,6 +54,11 @@ export interface PublicationName {
 export interface CopyOrder extends OrderTerms {
   /** The encoded `SignedOrder`. */
   bytes: Uint8Array
+  /**
+   * When a person asked for these terms on this machine. It is not signed, so an order that a peer has
+   * shown never has it.
+   */
+  decidedAtMs?: number | undefined
 }
 
 /** A peer's response to a check. */
@@ -69,6 +75,11 @@ export interface CopyAnswer {
 /** Returns the key under which the peers that know a name announce it in the DHT. */
 export function nameKey({ publisher, label }: PublicationName): CID {
   return cidOf('chunk', sha256(Buffer.from(`dps-name:${publisher}:${label}`)))
+}
+
+/** Returns the name of which an order is a version. */
+export function nameOf({ publisher, label = '' }: CopyOrder): PublicationName {
+  return { publisher, label }
 }
 
 /** Signs an order with the publisher's Ed25519 key. */
@@ -179,16 +190,33 @@ export function encodeNameRequest(
   })
 }
 
+/** Encodes a `resolve-name` request that reveals only the name's key, as a provider record does. */
+export function encodeNameQuery(name: PublicationName, caller: string): Uint8Array {
+  const [key, proof] = [digestOf(nameKey(name)), proofOf(name, caller)]
+  return ResolveNameRequest.encode({ key: wireBytes(key), proof: wireBytes(proof) })
+}
+
+function proofOf({ publisher, label }: PublicationName, caller: string): Uint8Array {
+  return sha256(Buffer.from(`dps-name-proof:${caller}:${publisher}:${label}`))
+}
+
 /**
- * Decodes a `resolve-name` request.
+ * Decodes a `resolve-name` request. Returns undefined if it has only a key, and either the caller or
+ * `nameAt` doesn't know the name.
  *
  * @throws INVALID_ARGUMENT if it is malformed, or its order is invalid or belongs to another name
  */
-export function decodeNameRequest(bytes: Uint8Array): { name: PublicationName; order?: CopyOrder } {
-  const { order, ...name } = decodeMessage('resolve-name request', () =>
+export function decodeNameRequest(
+  bytes: Uint8Array,
+  { caller, nameAt }: { caller: string; nameAt(key: Uint8Array): PublicationName | undefined },
+): { name: PublicationName; order?: CopyOrder } | undefined {
+  const { order, key, proof, ...name } = decodeMessage('resolve-name request', () =>
     ResolveNameRequest.decode(bytes),
   )
-  return { name, ...(order.length > 0 && { order: decodeOrderOf(name, order) }) }
+  if (key.length === 0)
+    return { name, ...(order.length > 0 && { order: decodeOrderOf(name, order) }) }
+  const known = nameAt(key)
+  return known && Buffer.compare(proofOf(known, caller), proof) === 0 ? { name: known } : undefined
 }
 
 /**

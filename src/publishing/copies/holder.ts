@@ -153,9 +153,9 @@ export class CopyHolder {
     const record = book.get(order)
     // The versions of a name are deleted by `KeptNames`.
     if (record === undefined || order.label) return record
-    const { isEnded, publisher, expiresAtMs } = record.order
-    const isOwed = isEnded && publisher === peerId
-    if (expiresAtMs + (isOwed ? OWED_MS : 0) > clock.now()) return record
+    const untilMs =
+      order.publisher === peerId ? keptUntilMs(record.order) : record.order.expiresAtMs
+    if (untilMs > clock.now()) return record
     if ((await references.pinOf(order.cid)) !== undefined) return record
     await book.delete(record)
     return undefined
@@ -370,6 +370,11 @@ export class CopyHolder {
         `the owner of this node has unpinned ${formatCid(cid)}`,
       )
   }
+}
+
+/** Returns the time until which a publisher keeps an order without a label in any case. */
+export function keptUntilMs({ expiresAtMs, isEnded }: CopyOrder): number {
+  return expiresAtMs + (isEnded ? OWED_MS : 0)
 }
 
 /** Returns the claim under which the content of an order is pinned. Each name has its own. */

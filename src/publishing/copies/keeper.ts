@@ -44,12 +44,12 @@ import {
   LIST_ORDERS,
   type OrderTerms,
   RESOLVE_NAME,
-  signOrder,
 } from './codec.js'
 import { CopyHolder, type CopyHolderComponents, type KeepCopy, ORDER_MS } from './holder.js'
 import { CopyIntegrity, type CopyIntegrityComponents } from './integrity.js'
 import { KeptNames, type KeptNamesComponents } from './names.js'
 import { OrderBook, type OrderRecord } from './order-book.js'
+import { OwnOrders } from './own-orders.js'
 import { statusOf } from './pin-status.js'
 import { type CopyFacts, planCopies, provenCopies } from './plan.js'
 import { OrderRecovery, type OrderRecoveryComponents } from './recovery.js'
@@ -58,8 +58,6 @@ import { COPIES_PROTOCOL, CopySurvey, METHOD, type SurveyComponents } from './su
 import { holdersForTicket } from './ticket-holders.js'
 import { type WithdrawalReport, watchWithdrawal } from './withdrawal-report.js'
 
-/** Age at which the publisher renews an order. */
-const RENEW_MS = DAY_MS
 /** A holder that has not proven its copy for this long is no longer asked. */
 const FORGET_HOLDER_MS = ORDER_MS
 /** Lets the node connect to its peers before the first survey. */
@@ -70,8 +68,6 @@ const TRANSFER_BYTES_PER_MS = 20
 /** While first copies are missing, the connected peers are asked again after pauses within these bounds. */
 const FIRST_RETRY_MIN_MS = 10_000
 const FIRST_RETRY_MAX_MS = 10 * MINUTE_MS
-/** Bounds a contest between two running nodes that have the same key. */
-const REASSERTIONS_MAX = 3
 /** A silent peer delays every lookup in the DHT, so surveys make none for this long after a timeout. */
 const SLOW_DHT_PAUSE_MS = MINUTE_MS
 const FAILED_PEERS_MAX = 1_000
@@ -128,8 +124,6 @@ interface Progress {
   repair?: Promise<unknown>
   /** Whether a person is waiting for the copies. */
   isIssuing?: boolean
-  /** Set once a person has changed the order. An order that turns up later was signed before that. */
-  reassertions?: number
 }
 
 /** Issues and withdraws orders, repairs their copies, and serves the checks of other peers. */
@@ -140,6 +134,7 @@ export class CopyKeeper implements Part {
   readonly #graceMs: number
   readonly #log: Log
   readonly #book: OrderBook
+  readonly #own: OwnOrders
   readonly #holder: CopyHolder
   readonly #integrity: CopyIntegrity
   readonly #calls: CallClient | undefined
@@ -171,6 +166,7 @@ export class CopyKeeper implements Part {
     const log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#log = log
     this.#book = new OrderBook(components.table)
+    this.#own = new OwnOrders({ ...components, book: this.#book, log })
     const onChange = (cid: CID) => {
       for (const record of this.#book.list(cid)) this.#recheck(record)
     }
@@ -199,7 +195,7 @@ export class CopyKeeper implements Part {
       book: this.#book,
       calls: this.#calls!,
       isConnected: (peerId) => streams?.isConnected(peerId) === true,
-      reassert: (record, sequence) => this.#reassert(record, sequence),
+      own: this.#own,
       onChange: (record) => this.#recheck(record),
       log,
     })
@@ -207,6 +203,7 @@ export class CopyKeeper implements Part {
       {
         ...components,
         book: this.#book,
+        own: this.#own,
         holder: this.#holder,
         calls: this.#calls,
         onVersion: (record) => this.#schedule(record, Math.min(START_MS, graceMs / 2)),
@@ -260,7 +257,7 @@ export class CopyKeeper implements Part {
       const expiresAtMs = this.#components.clock.now() + (ttlMs || ORDER_MS)
       const record = label
         ? this.#book.get({ ...wish, label, publisher: this.#components.peerId })
-        : await this.#sign({ ...wish, expiresAtMs, isTtl: ttlMs > 0 })
+        : await this.#decide({ ...wish, expiresAtMs, isTtl: ttlMs > 0 })
       if (record === undefined || this.#calls === undefined) return []
       const progress = this.#progressOf(record)
       Object.assign(progress, { dueMs: performance.now() + this.#graceMs / 2, isIssuing: true })
@@ -316,23 +313,24 @@ export class CopyKeeper implements Part {
     return client.replicate(peerId, cid, from, { order, signal, timeoutMs })
   }
 
-  /** Ends the copies of a CID that this node has published. Returns false if it had ordered none. */
+  /**
+   * Ends the copies of a CID that this node has published. Returns false if it had ordered none. Call
+   * it before removing the pin: its end is recorded even then, in case this node has forgotten an order.
+   */
   async withdraw(cid: CID): Promise<boolean> {
-    const record = this.#book.get({ cid, publisher: this.#components.peerId })
-    if (record === undefined || record.order.copies === 0) return false
-    const { isTtl, expiresAtMs } = record.order
-    const nowMs = this.#components.clock.now()
+    const { references, peerId: publisher, clock } = this.#components
+    const pin = await references.pinOf(cid)
+    const none = { cid, copies: 0, sizeBytes: 0, expiresAtMs: 0, isTtl: false }
+    const order = this.#book.get({ cid, publisher })?.order ?? none
     // Without a --ttl, the holders keep their copies even after the order has expired.
-    const isOver = isTtl && expiresAtMs <= nowMs
-    if (isOver && (await this.#components.references.pinOf(cid)) === undefined) return false
-    const ending = {
-      copies: 0,
-      isEnded: true,
-      expiresAtMs: Math.max(expiresAtMs, nowMs + ORDER_MS),
-    }
-    await this.#sign({ ...record.order, ...ending })
-    this.#schedule(record, 0)
-    return true
+    const isOver = order.copies === 0 || (order.isTtl && order.expiresAtMs <= clock.now())
+    if (isOver && pin === undefined) return false
+    const decisionsMs = pin
+      ? [pin.createdAt, pin.askedAt || pin.createdAt].sort((a, b) => a - b)
+      : []
+    const record = await this.#decide({ ...this.#own.endOf(order), decisionsMs })
+    if (record.holders.size > 0) this.#schedule(record, 0)
+    return order.copies > 0
   }
 
   /** Calls {@link watchWithdrawal} for this node's own orders of a CID. */
@@ -492,40 +490,8 @@ export class CopyKeeper implements Part {
     return this.#firstCopies(record) > 0 && this.#isShort(record)
   }
 
-  /** Signs and stores what a person has asked for. */
-  async #sign(wanted: Omit<OrderTerms, 'publisher' | 'sequence'>): Promise<OrderRecord> {
-    const { peerId: publisher, clock, sign } = this.#components
-    const { cid, copies, sizeBytes, expiresAtMs, isTtl, isEnded = false } = wanted
-    // The time keeps the sequence rising even if the data directory was restored from a backup.
-    const sequence = Math.max(
-      clock.now(),
-      (this.#book.get({ cid, publisher })?.order.sequence ?? 0) + 1,
-    )
-    const terms = { cid, publisher, sequence, copies, sizeBytes, expiresAtMs, isTtl, isEnded }
-    const record = await this.#book.put(await signOrder(terms, sign), { isRestoring: undefined })
-    this.#progressOf(record).reassertions = 0
-    return record
-  }
-
-  /** Keeps an order that was signed while the clock was ahead from overruling a person's decision. */
-  async #reassert(record: OrderRecord, above: number): Promise<boolean> {
-    const progress = this.#progressOf(record)
-    if ((progress.reassertions ?? Infinity) >= REASSERTIONS_MAX) return false
-    progress.reassertions!++
-    const terms = { ...record.order, sequence: above + 1 }
-    await this.#book.put(await signOrder(terms, this.#components.sign))
-    return true
-  }
-
-  /**
-   * Extends an order. The sequence rises only by one, so that a node that was restored from a backup
-   * can't overrule a withdrawal or any other later decision by renewing an old order.
-   */
-  async #renew(order: CopyOrder): Promise<void> {
-    const { clock, sign } = this.#components
-    if (order.label) return await this.names.renew(order)
-    const terms = { ...order, sequence: order.sequence + 1, expiresAtMs: clock.now() + ORDER_MS }
-    await this.#book.put(await signOrder(terms, sign))
+  #decide(terms: Omit<OrderTerms, 'publisher' | 'sequence'>): Promise<OrderRecord> {
+    return this.#own.decide(terms, { state: { isRestoring: undefined } })
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {
@@ -594,10 +560,7 @@ export class CopyKeeper implements Part {
     // A node that was restored from a backup must first have a chance to learn of its own withdrawal.
     const isInformed = record.holders.size === 0 || survey.holders.length > 0
     const { order } = record
-    if (isOwn && isInformed && this.#isRenewalDue(order)) {
-      await this.#renew(order)
-      return this.#schedule(record, 0)
-    }
+    if (isOwn && isInformed && (await this.#own.renew(order))) return this.#schedule(record, 0)
     if (record.shortSinceMs === undefined || !this.#holder.isActive(order) || !isIntact) return
     const plan = planCopies(this.#factsOf(record, survey, clock.now() - record.shortSinceMs))
     const progress = this.#progressOf(record)
@@ -616,14 +579,9 @@ export class CopyKeeper implements Part {
     }
   }
 
-  #isRenewalDue({ copies, isTtl, expiresAtMs }: CopyOrder): boolean {
-    const leftMs = expiresAtMs - this.#components.clock.now()
-    return copies > 0 && !isTtl && (leftMs < ORDER_MS - RENEW_MS || leftMs > ORDER_MS + RENEW_MS)
-  }
-
   /** Keeps the holders repairing a publication that this node could not fetch back yet. */
   async #renewWithoutContent(record: OrderRecord, signal: AbortSignal): Promise<void> {
-    if (this.#isRenewalDue(record.order)) await this.#renew(record.order)
+    await this.#own.renew(record.order)
     const survey = this.#newSurvey(record.order, [], signal)
     await survey.showOrder([...record.holders.keys()])
     await this.#recovery.learn(survey.order)

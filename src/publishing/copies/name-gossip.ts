@@ -3,7 +3,8 @@
  *
  * A `resolve-name` request with an order tells the receiver that the caller keeps the name. Both
  * sides adopt the newer order, and remember each other until they disconnect. An update therefore
- * costs one call for each such pair, and no peer forwards a name that it doesn't keep.
+ * costs one call for each such pair, and no peer forwards a name that it doesn't keep. An order is
+ * shown only to a peer that knows the name, because it lets anyone download the content.
  */
 import { Limit } from '../../base/index.js'
 import type { Call, CallClient } from '../../network/index.js'
@@ -11,8 +12,10 @@ import {
   type CopyOrder,
   decodeNameReply,
   decodeNameRequest,
+  encodeNameQuery,
   encodeNameReply,
   encodeNameRequest,
+  nameOf,
   type PublicationName,
   RESOLVE_NAME,
 } from './codec.js'
@@ -23,7 +26,10 @@ const CALL_TIMEOUT_MS = 10_000
 const CALLS_PER_PEER = 2
 
 export interface NameGossipComponents {
-  book: OrderBook
+  book: Pick<OrderBook, 'name' | 'nameAt'>
+  peerId: string
+  /** Stores the order of a name that this node keeps, unless it knows a later one. */
+  adopt(order: CopyOrder): Promise<unknown>
   calls: Pick<CallClient, 'call'>
   /** Checks whether this node serves a name. */
   isKept(record: NameRecord): boolean
@@ -50,7 +56,9 @@ export class NameGossip {
    */
   async answer({ payload, peer }: Pick<Call, 'payload' | 'peer'>): Promise<Uint8Array> {
     const { book, isKept, servedOf, onOffer } = this.#components
-    const { name, order } = decodeNameRequest(payload)
+    const request = decodeNameRequest(payload, { caller: peer, nameAt: (key) => book.nameAt(key) })
+    if (request === undefined) return encodeNameReply(undefined)
+    const { name, order } = request
     const record = book.name(name)
     if (record === undefined || !isKept(record)) return encodeNameReply(undefined)
     if (order !== undefined) {
@@ -67,14 +75,18 @@ export class NameGossip {
    * @throws the errors of `CallClient.call`, and INVALID_ARGUMENT if the response is invalid
    */
   async exchange(peerId: string, record: NameRecord, signal: AbortSignal): Promise<void> {
-    const { calls, onOffer } = this.#components
+    const { calls, onOffer, peerId: self } = this.#components
     const call = { signal, timeoutMs: CALL_TIMEOUT_MS, replyBodyBytesMax: 0, isRepeatable: true }
     const isNew = !this.keeps(peerId, record)
-    const reply = await this.#stateOf(peerId).limit.run(() => {
-      const request = { payload: encodeNameRequest(record.order, record.order) }
-      return calls.call(peerId, RESOLVE_NAME, request, call)
-    })
-    const order = decodeNameReply({ label: '', ...record.order }, reply.payload)
+    const name = nameOf(record.order)
+    const ask = (encode: () => Uint8Array) =>
+      this.#stateOf(peerId).limit.run(async () => {
+        const reply = await calls.call(peerId, RESOLVE_NAME, { payload: encode() }, call)
+        return decodeNameReply(name, reply.payload)
+      })
+    const isStranger = isNew && peerId !== name.publisher
+    if (isStranger && (await ask(() => encodeNameQuery(name, self))) === undefined) return
+    const order = await ask(() => encodeNameRequest(name, record.order))
     if (order === undefined) this.#peers.get(peerId)?.names.delete(idOfName(record.order))
     else await this.#adopt(peerId, order)
     if (isNew && order?.cid.equals(record.order.cid)) onOffer(record)
@@ -97,7 +109,7 @@ export class NameGossip {
 
   async #adopt(peerId: string, order: CopyOrder): Promise<void> {
     this.#stateOf(peerId).names.add(idOfName(order))
-    await this.#components.book.updateName(order)
+    await this.#components.adopt(order)
   }
 
   #stateOf(peerId: string) {

@@ -1,7 +1,12 @@
 /** The decisions about names that need no I/O. */
 import type { CID } from 'multiformats/cid'
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../base/index.js'
 import type { CopyOrder, OrderTerms } from './codec.js'
 import { endOfName } from './name-resolver.js'
+
+/** While the publisher is not connected, the pause between searches doubles within these bounds. */
+const SEARCH_MIN_MS = 5_000
+const SEARCH_MAX_MS = 10 * MINUTE_MS
 
 /** What a person has asked for with `publish --as`. */
 export interface NameWish {
@@ -46,6 +51,21 @@ export function termsOfMove(
 /** Returns the sequence of an order that a person has asked for. */
 export function sequenceAfter(previous: CopyOrder | undefined, nowMs: number): number {
   return Math.max(nowMs, (previous?.sequence ?? 0) + 1)
+}
+
+/**
+ * Returns the pause before the next search for a name.
+ *
+ * @param state.isInformed whether the publisher would tell this node of an update
+ * @param state.searches the number of searches since the publisher was last connected
+ */
+export function searchPauseMs(state: {
+  isEnded: boolean
+  isInformed: boolean
+  searches: number
+}): number {
+  if (state.isEnded) return DAY_MS
+  return state.isInformed ? HOUR_MS : Math.min(SEARCH_MAX_MS, SEARCH_MIN_MS * 2 ** state.searches)
 }
 
 /** Returns the limit for a follower that has chosen none: twice the size now, and at least 1 GiB. */

@@ -1,7 +1,6 @@
 /** Lets the transfers of a name and a person's commands for it take turns. */
 import type { CID } from 'multiformats/cid'
 import { childController, DpsError, SerialQueue } from '../../base/index.js'
-import type { NameTerms } from './name-plan.js'
 
 /** The state of one name in this run of the node. Its times are monotonic. */
 export class NameProgress {
@@ -12,8 +11,6 @@ export class NameProgress {
   waitingCommands = 0
   searchMs = 0
   searches = 0
-  /** What a person has last asked for. Any order that turns up afterwards was signed before it. */
-  intent: { terms: NameTerms; sequence: number; reassertions: number } | undefined
   /** The state that the other peers were last told about. */
   told = ''
   /** The running transfer. It is aborted if the name moves elsewhere or ends. */

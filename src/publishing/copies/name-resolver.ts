@@ -13,7 +13,7 @@ import {
   type CopyOrder,
   decodeNameReply,
   decodeServedOrder,
-  encodeNameRequest,
+  encodeNameQuery,
   nameKey,
   type PublicationName,
   RESOLVE_NAME,
@@ -188,7 +188,7 @@ export class NameResolver implements Part {
       lastWait = new Deadline(Math.max(0, endMs - performance.now()))
       lastWait.onExpired(() => deadline.expire())
     }
-    const request = { payload: encodeNameRequest(name) }
+    const request = { payload: encodeNameQuery(name, host.peerId) }
     const call = { signal, timeoutMs, replyBodyBytesMax: 0, isRepeatable: true }
     const ask = (peerId: string, addrs: readonly string[] = []) => {
       if (asked.has(peerId)) return

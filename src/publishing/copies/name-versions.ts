@@ -101,6 +101,7 @@ export class NameVersions {
   async retireOld(record: NameRecord): Promise<number> {
     const { book, readers } = this.#components
     const served = await this.served(record)
+    if (this.#isLearned(record.order)) return Infinity
     const older = book.versions(record.order).filter((version) => version !== served)
     let againMs = Infinity
     for (const { order } of older) {
@@ -125,7 +126,7 @@ export class NameVersions {
     }
     // The keeper must see the end too.
     if (book.get(record.order)) await book.put(record.order)
-    await this.#trim(record)
+    if (!this.#isLearned(record.order)) await this.#trim(record)
   }
 
   /** Releases all versions of a name, and forgets their orders. */
@@ -135,10 +136,16 @@ export class NameVersions {
   }
 
   async #end({ cid, ...name }: CopyOrder): Promise<void> {
-    const { references, peerId } = this.#components
+    const { book, references } = this.#components
     const wasClaimed = await references.endPin(cid, idOfName(name))
-    // The publisher has the files themselves.
-    if (wasClaimed && name.publisher === peerId) await references.dropEnded([cid])
+    // A person who has moved or ended the name on this machine has the files themselves.
+    if (wasClaimed && book.name(name)?.order.decidedAtMs !== undefined)
+      await references.dropEnded([cid])
+  }
+
+  /** Checks whether this node has learned its own order from a peer, which never releases anything. */
+  #isLearned({ publisher, decidedAtMs }: CopyOrder): boolean {
+    return publisher === this.#components.peerId && decidedAtMs === undefined
   }
 
   /** Forgets the old versions that are gone, and releases the oldest if there are too many. */

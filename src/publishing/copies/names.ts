@@ -29,14 +29,14 @@ import type { NameStatus } from '../../ingest/index.js'
 import type { Call, CallClient, Discovery, Host } from '../../network/index.js'
 import type { FetchEvent, NamePin, PinState } from '../../read/index.js'
 import type { PinClaim } from '../../store/index.js'
-import { type CopyOrder, nameKey, type PublicationName, signOrder } from './codec.js'
+import { type CopyOrder, nameKey, nameOf, type PublicationName } from './codec.js'
 import { claimOf, ORDER_MS } from './holder.js'
 import { NameGossip } from './name-gossip.js'
 import {
   defaultLimitBytes,
   type NameTerms,
   type NameWish,
-  sequenceAfter,
+  searchPauseMs,
   termsOfMove,
 } from './name-plan.js'
 import { moved, NameProgress } from './name-progress.js'
@@ -48,20 +48,18 @@ import {
 } from './name-resolver.js'
 import { NameVersions, type NameVersionsComponents } from './name-versions.js'
 import { idOfName, type NameRecord, type OrderRecord } from './order-book.js'
+import type { OwnOrders } from './own-orders.js'
 import { RecentReaders } from './recent-readers.js'
 
 /** How long a publisher asks other peers for its newest order before it signs the next one. */
 const ASK_FIRST_MS = 3_000
 /** The same if no peer is connected, which is enough for a node that has just started. */
 const ASK_ALONE_MS = 1_000
-/** While the publisher is not connected, the pause between searches doubles within these bounds. */
-const SEARCH_MIN_MS = 5_000
-const SEARCH_MAX_MS = 10 * MINUTE_MS
+/** How soon a name is searched for after its publisher has disconnected. */
+const DISCONNECTED_MS = 5_000
 const SEARCHES_AT_ONCE = 4
 /** Maximum number of names that a newly connected peer other than their publisher is asked for. */
 const GREETED_NAMES_MAX = 64
-/** Bounds a contest between two running nodes that have the same key. */
-const REASSERTIONS_MAX = 3
 const TICKET_PEERS_MAX = 8
 const FETCHES_AT_ONCE = 4
 /** The first pause after a failed update. It doubles, up to an hour or a day. */
@@ -105,7 +103,7 @@ export interface KeptNamesComponents extends Omit<NameVersionsComponents, 'reade
       }
     | undefined
   calls: Pick<CallClient, 'call'> | undefined
-  sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
+  own: Pick<OwnOrders, 'decide' | 'endOf' | 'admit'>
   /** Called with the record of the newest version whenever it may be new. */
   onVersion(record: OrderRecord): void
 }
@@ -126,12 +124,14 @@ export class KeptNames {
 
   /** @param init.graceMs the keeper's grace period, which also bounds the wait for idle readers */
   constructor(components: KeptNamesComponents, { graceMs }: { graceMs: number }) {
-    const { book, calls, swarm, log } = components
+    const { book, calls, swarm, peerId, log } = components
     this.#components = components
     const isKept = (record: NameRecord) => !record.isUnpinned
     const servedOf = (name: PublicationName) => this.servedOf(name)
     const onOffer = (record: NameRecord) => this.#onOffer(record)
-    this.#gossip = calls && new NameGossip({ book, calls, isKept, servedOf, onOffer })
+    const adopt = (order: CopyOrder) => this.#adopt(order)
+    this.#gossip =
+      calls && new NameGossip({ book, peerId, adopt, calls, isKept, servedOf, onOffer })
     this.#readers = new RecentReaders({
       beginMs: Math.min(READERS.beginMs, graceMs),
       idleMs: Math.min(READERS.idleMs, graceMs),
@@ -143,7 +143,10 @@ export class KeptNames {
       follow: () => [swarm!.host.onDisconnect((peerId) => this.#onDisconnect(peerId))],
     })
     book.onName = (record) => {
-      const { transfer } = this.#progressOf(record.order)
+      const progress = this.#progressOf(record.order)
+      const { transfer, searchMs } = progress
+      // A name that had ended may have started again.
+      if (searchMs !== Infinity) progress.searchMs = Math.min(searchMs, performance.now() + HOUR_MS)
       if (!transfer?.cid.equals(record.order.cid) || !this.#wants(record)) transfer?.abort(moved())
       this.#updateIn(record, 0)
       const version = book.get(record.order)
@@ -224,7 +227,7 @@ export class KeptNames {
         const previous = (found?.order?.sequence ?? 0) > (own?.sequence ?? 0) ? found!.order : own
         const terms = termsOfMove(previous, wish, { nowMs: clock.now(), orderMs: ORDER_MS })
         await pin(claimOf({ ...terms, publisher }))
-        const record = await this.#assert(terms, previous)
+        const record = await this.#decide(terms, found?.order)
         await this.#announce(record)
         this.#background((signal) => this.#meet(record, found?.peerIds ?? [], signal))
         return { ...statusOf(record.order), isUnchanged: terms.version === previous?.version }
@@ -314,7 +317,7 @@ export class KeptNames {
    * @throws NOT_FOUND if this node doesn't keep the name, and INVALID_ARGUMENT if it is ambiguous
    */
   async find(name: PublicationName, options: AbortOptions = {}): Promise<NameRecord> {
-    const { book, peerId } = this.#components
+    const { book, own, peerId } = this.#components
     const { label, publisher } = name
     const matching = () =>
       this.#listed().filter(
@@ -323,8 +326,8 @@ export class KeptNames {
     if (matching().length === 0 && (publisher || peerId) === peerId) {
       // This node may have been restored from a backup that is older than the name.
       const ask = (signal: AbortSignal) => this.#askFirst({ publisher: peerId, label }, signal)
-      const found = await this.#running.run(options.signal, ask)
-      if (found?.order !== undefined) await book.putName(found.order)
+      const order = (await this.#running.run(options.signal, ask))?.order
+      if (order !== undefined) await own.admit(order, () => book.putName(order))
     }
     const [record, other] = matching()
     if (record === undefined) {
@@ -363,13 +366,12 @@ export class KeptNames {
 
   /** Ends this node's name or stops following another one, and unpins all of its versions. */
   unpin(record: NameRecord): Promise<NamePin> {
-    const { book, peerId, clock } = this.#components
+    const { book, own, peerId } = this.#components
     return this.#progressOf(record.order).interrupting(async () => {
       const { order } = record
       const { named } = await this.#describe(record)
       if (order.publisher === peerId) {
-        const expiresAtMs = Math.max(order.expiresAtMs, clock.now() + ORDER_MS)
-        await this.#assert({ ...order, copies: 0, isEnded: true, expiresAtMs }, order)
+        await this.#decide(own.endOf(order))
         await this.#versions.endAll(record)
         // The search shows the end to every peer that it finds, and overrules any newer order.
         this.#progressOf(order).searchMs = 0
@@ -400,7 +402,7 @@ export class KeptNames {
     const { book } = this.#components
     const record = order.label ? book.name(order) : undefined
     if (record === undefined || record.isUnpinned) return await store(signal)
-    await book.putName(order)
+    await this.#adopt(order)
     return await this.#progressOf(order).queue.run(async () => {
       signal.throwIfAborted()
       if (record.follow !== undefined) await this.#update(record, signal)
@@ -450,39 +452,28 @@ export class KeptNames {
     return [{ code: 'name-not-updated', count, label, version, reason, isTooLarge, isOwn }]
   }
 
-  /**
-   * Extends the order of one of this node's names. The sequence rises only by one, so that a node
-   * that was restored from a backup can't overrule a later version by renewing an old one.
-   */
-  async renew(order: CopyOrder): Promise<void> {
-    const { book, clock, sign } = this.#components
-    await this.#progressOf(order).queue.run(async () => {
-      if (book.name(order)?.order.sequence !== order.sequence) return
-      const terms = { ...order, sequence: order.sequence + 1, expiresAtMs: clock.now() + ORDER_MS }
-      const { intent } = this.#progressOf(order)
-      if (intent !== undefined) intent.sequence = terms.sequence
-      await book.put(await signOrder(terms, sign))
-    })
+  /** Stores the order of a kept name that a peer has shown, unless this node knows a later one. */
+  async #adopt(order: CopyOrder): Promise<void> {
+    const { book, own } = this.#components
+    await own.admit(order, () => book.updateName(order))
   }
 
-  /** Signs and stores what a person has asked for. */
-  async #assert(terms: NameTerms, previous?: CopyOrder, reassertions = 0): Promise<NameRecord> {
-    const { book, peerId: publisher, clock, sign } = this.#components
-    const sequence = sequenceAfter(previous, clock.now())
-    const order = await signOrder({ ...terms, publisher, sequence }, sign)
-    this.#progressOf(order).intent = { terms, sequence, reassertions }
-    const record = book.name(order)
-    const holders = [...(book.versions(order)[0]?.holders.keys() ?? [])]
+  /** Signs and stores what a person has asked for, above an order that another peer may have. */
+  async #decide(terms: NameTerms, found?: CopyOrder): Promise<NameRecord> {
+    const { book, own, peerId: publisher } = this.#components
+    const name = { ...terms, publisher }
+    const record = book.name(name)
+    const holders = [...(book.versions(name)[0]?.holders.keys() ?? [])]
     if (record !== undefined && holders.length > 0) record.friends = holders
-    const isMove = order.copies > 0 && record?.order.cid.equals(order.cid) === false
+    const isMove = terms.copies > 0 && record?.order.cid.equals(terms.cid) === false
     // The friends count as unproven holders, so that no other peer gets a copy in their place.
     const unproven = {
       holders: new Map<string, number>(record?.friends?.map((peerId) => [peerId, 0] as const)),
       madeCopies: undefined,
       provenCopies: undefined,
     }
-    await book.put(order, isMove ? unproven : {})
-    return book.name(order)!
+    await own.decide(terms, { found, state: isMove ? unproven : {} })
+    return book.name(name)!
   }
 
   #step(): number | undefined {
@@ -518,12 +509,6 @@ export class KeptNames {
     signal.throwIfAborted()
     if (record.isUnpinned) return
     const progress = this.#progressOf(record.order)
-    const { intent } = progress
-    if (intent !== undefined && record.order.sequence > intent.sequence) {
-      progress.intent = undefined
-      if (intent.reassertions < REASSERTIONS_MAX)
-        await this.#assert(intent.terms, record.order, intent.reassertions + 1)
-    }
     await this.#announce(record)
     const { order } = record
     if (this.#wants(record)) {
@@ -534,8 +519,7 @@ export class KeptNames {
       await this.#versions.endAll(record)
       // A friend forgets a name as it forgets any other order.
       const isFriend = order.publisher !== peerId && record.follow === undefined
-      const isOld = order.expiresAtMs + ORDER_MS < clock.now()
-      if (isFriend && isOld && (await this.#versions.served(record)) === undefined) {
+      if (isFriend && this.#isOld(order) && (await this.#versions.served(record)) === undefined) {
         await this.#release(record)
         this.#progress.delete(idOfName(order))
         return await book.deleteName(record)
@@ -612,21 +596,28 @@ export class KeptNames {
 
   /** Asks the publisher, the providers and the connected peers for a newer order. */
   async #search(record: NameRecord, signal: AbortSignal): Promise<void> {
-    const { book, swarm, peerId, clock } = this.#components
+    const { swarm, peerId, clock } = this.#components
     const progress = this.#progressOf(record.order)
+    const isEnded = () => endOfName(record.order, clock.now()) !== undefined
     try {
+      // Only a follower waits for a name to start again.
+      if (isEnded() && this.#isOld(record.order) && record.follow === undefined) return
       const found = (await this.#resolve(nameOf(record.order), { signal }))!
-      await book.updateName(found.order!)
+      await this.#adopt(found.order!)
       await this.#meet(record, found.peerIds, signal)
     } finally {
       // The clock may have been corrected, or an order may have expired.
       this.#updateIn(record, 0)
       const { order } = record
       const isInformed = order.publisher === peerId || swarm!.host.isConnected(order.publisher)
-      const pauseMs = Math.min(SEARCH_MAX_MS, SEARCH_MIN_MS * 2 ** progress.searches++)
-      const isUrgent = !isInformed && endOfName(order, clock.now()) === undefined
-      progress.searchMs = performance.now() + (isUrgent ? pauseMs : HOUR_MS)
+      const state = { isEnded: isEnded(), isInformed, searches: progress.searches++ }
+      progress.searchMs = performance.now() + searchPauseMs(state)
     }
+  }
+
+  /** Checks whether an order expired so long ago that other peers no longer need to hear of it. */
+  #isOld({ expiresAtMs }: CopyOrder): boolean {
+    return expiresAtMs + ORDER_MS < this.#components.clock.now()
   }
 
   #askFirst(name: PublicationName, signal: AbortSignal) {
@@ -676,8 +667,8 @@ export class KeptNames {
       const progress = this.#progressOf(order)
       if (order.publisher !== peerId || progress.searchMs === Infinity) continue
       progress.searches = 0
-      progress.searchMs = Math.min(progress.searchMs, performance.now() + SEARCH_MIN_MS)
-      this.#worker.wakeWithin(SEARCH_MIN_MS)
+      progress.searchMs = Math.min(progress.searchMs, performance.now() + DISCONNECTED_MS)
+      this.#worker.wakeWithin(DISCONNECTED_MS)
     }
   }
 
@@ -750,10 +741,6 @@ function unknown(publisher: NameResolution['publisher']): DpsError {
     'NOT_FOUND',
     `found no version of this name: its publisher ${why}, and no other peer has one`,
   )
-}
-
-function nameOf({ publisher, label = '' }: CopyOrder): PublicationName {
-  return { publisher, label }
 }
 
 function keyText(order: CopyOrder): string {

@@ -1,10 +1,11 @@
 /** Stores the orders that this node has issued or keeps a copy for, in `meta/`. */
 import type { CID } from 'multiformats/cid'
 import { SerialQueue, type Table } from '../../base/index.js'
-import { formatCid } from '../../content/index.js'
+import { digestOf, formatCid } from '../../content/index.js'
 import type { PeerAddress } from '../../exchange/index.js'
 import type { Log } from '../../observability/index.js'
-import { type CopyOrder, decodeOrder } from './codec.js'
+import { type CopyOrder, decodeOrder, nameKey, nameOf, type PublicationName } from './codec.js'
+import { knowsDecision } from './decisions.js'
 
 /** An order, and what this node knows about its copies. */
 export interface OrderRecord {
@@ -28,6 +29,7 @@ export interface OrderRecord {
 
 interface OrderRow {
   order: string
+  decidedAtMs?: number | undefined
   holders: [string, number][]
   shortSinceMs?: number | undefined
   chargedBytes: number
@@ -59,8 +61,12 @@ export class OrderBook {
   /** The records by CID, and then by key. */
   readonly #records = new Map<string, Map<string, OrderRecord>>()
   readonly #names = new Map<string, NameRecord>()
+  /** The names by the digest of their key, in hex. */
+  readonly #namesByKey = new Map<string, PublicationName>()
   /** The records of named orders, by name. */
   readonly #versions = new Map<string, Set<OrderRecord>>()
+  /** The records of orders and of names, by publisher. */
+  readonly #published = new Map<string, Set<OrderRecord | NameRecord>>()
   readonly #writes = new SerialQueue()
   /** Called when a name has a newer order, or another version has been stored. */
   onName: (record: NameRecord) => void = () => {}
@@ -75,11 +81,13 @@ export class OrderBook {
     const misplaced: { key: string; order: CopyOrder }[] = []
     for await (const [key, value] of this.#table.iterator({})) {
       try {
-        const row = JSON.parse(Buffer.from(value).toString()) as OrderRow
+        const { decidedAtMs, ...row } = JSON.parse(Buffer.from(value).toString()) as OrderRow
         const order = decodeOrder(Buffer.from(row.order, 'base64'))
+        // Version 0.4.0 keeps this field when it replaces the order.
+        if (decidedAtMs && knowsDecision(order, decidedAtMs)) order.decidedAtMs = decidedAtMs
         if (key.startsWith(NAME_ROW)) {
           const { follow, friends, isUnpinned } = row as Omit<NameRecord, 'order'>
-          this.#names.set(idOfName(order), { order, follow, friends, isUnpinned })
+          this.#indexName({ order, follow, friends, isUnpinned })
           continue
         }
         // Version 0.4.0 leaves the label out of the key.
@@ -117,6 +125,14 @@ export class OrderBook {
     return groups.flatMap((group) => [...(group?.values() ?? [])])
   }
 
+  /** Lists the orders of one publisher, including the newest of each name. */
+  ordersOf(publisher: string): CopyOrder[] {
+    // A name may have moved to a version that this node doesn't have.
+    const isListed = (record: OrderRecord | NameRecord) =>
+      (this.get(record.order) ?? record) === record
+    return [...(this.#published.get(publisher) ?? [])].filter(isListed).map(({ order }) => order)
+  }
+
   /** Durably stores an order along with `state`, unless a newer one is known. Returns its record. */
   async put(order: CopyOrder, state?: Partial<OrderRecord>): Promise<OrderRecord> {
     const known = this.get(order)
@@ -132,6 +148,11 @@ export class OrderBook {
   /** Returns the record of a name, or undefined if this node has never kept it. */
   name(name: Pick<OrderId, 'publisher' | 'label'>): NameRecord | undefined {
     return this.#names.get(idOfName(name))
+  }
+
+  /** Returns the name whose key has this digest, if this node has a record of it. */
+  nameAt(key: Uint8Array): PublicationName | undefined {
+    return this.#namesByKey.get(Buffer.from(key).toString('hex'))
   }
 
   /** Lists the records of all names. */
@@ -172,16 +193,17 @@ export class OrderBook {
   saveName(record: NameRecord): Promise<void> {
     return this.#writes.run(async () => {
       if (this.name(record.order) !== record) return
-      const order = Buffer.from(record.order.bytes).toString('base64')
       // Version 0.4.0 reads this row as an order without a copy.
-      const row: OrderRow = { ...record, order, holders: [], chargedBytes: 0 }
+      const row: OrderRow = { ...record, ...columnsOf(record.order), holders: [], chargedBytes: 0 }
       await this.#table.put(NAME_ROW + idOfName(record.order), Buffer.from(JSON.stringify(row)))
     })
   }
 
   /** Forgets a name that has no versions left. */
   deleteName({ order }: NameRecord): Promise<void> {
+    removeFrom(this.#published, order.publisher, this.name(order))
     this.#names.delete(idOfName(order))
+    this.#namesByKey.delete(hexKeyOf(order))
     return this.#writes.run(() => this.#table.del(NAME_ROW + idOfName(order)))
   }
 
@@ -189,7 +211,7 @@ export class OrderBook {
     const known = this.name(order)
     if (known !== undefined && known.order.sequence >= order.sequence) return false
     const record = Object.assign(known ?? { ...init }, { order })
-    this.#names.set(idOfName(order), record)
+    this.#indexName(record)
     await this.saveName(record)
     return true
   }
@@ -199,15 +221,14 @@ export class OrderBook {
     return this.#writes.run(async () => {
       const { order, holders } = record
       if (this.get(order) !== record) return
-      const text = Buffer.from(order.bytes).toString('base64')
-      const row: OrderRow = { ...record, order: text, holders: [...holders] }
+      const row: OrderRow = { ...record, ...columnsOf(order), holders: [...holders] }
       await this.#table.put(keyOf(order), Buffer.from(JSON.stringify(row)))
     })
   }
 
   /** Forgets an order. Its content stays pinned. */
   delete({ order }: OrderRecord): Promise<void> {
-    this.#dropVersion(order)
+    this.#unindex(order)
     const group = this.#records.get(formatCid(order.cid))
     group?.delete(keyOf(order))
     if (group?.size === 0) this.#records.delete(formatCid(order.cid))
@@ -216,20 +237,42 @@ export class OrderBook {
 
   #index(record: OrderRecord): void {
     const { order } = record
-    this.#dropVersion(order)
+    this.#unindex(order)
     const key = formatCid(order.cid)
     const group = this.#records.get(key) ?? new Map()
     this.#records.set(key, group.set(keyOf(order), record))
-    if (!order.label) return
-    const id = idOfName(order)
-    this.#versions.set(id, (this.#versions.get(id) ?? new Set<OrderRecord>()).add(record))
+    addTo(this.#published, order.publisher, record)
+    if (order.label) addTo(this.#versions, idOfName(order), record)
   }
 
-  #dropVersion(order: CopyOrder): void {
-    const versions = this.#versions.get(idOfName(order))
-    versions?.delete(this.get(order)!)
-    if (versions?.size === 0) this.#versions.delete(idOfName(order))
+  #indexName(record: NameRecord): void {
+    this.#names.set(idOfName(record.order), record)
+    this.#namesByKey.set(hexKeyOf(record.order), nameOf(record.order))
+    addTo(this.#published, record.order.publisher, record)
   }
+
+  #unindex(order: CopyOrder): void {
+    removeFrom(this.#published, order.publisher, this.get(order))
+    removeFrom(this.#versions, idOfName(order), this.get(order))
+  }
+}
+
+function addTo<T>(index: Map<string, Set<T>>, key: string, value: T): void {
+  index.set(key, (index.get(key) ?? new Set<T>()).add(value))
+}
+
+function removeFrom<T>(index: Map<string, Set<T>>, key: string, value: T | undefined): void {
+  const values = index.get(key)
+  if (value !== undefined) values?.delete(value)
+  if (values?.size === 0) index.delete(key)
+}
+
+function hexKeyOf(order: CopyOrder): string {
+  return Buffer.from(digestOf(nameKey(nameOf(order)))).toString('hex')
+}
+
+function columnsOf({ bytes, decidedAtMs }: CopyOrder): Pick<OrderRow, 'order' | 'decidedAtMs'> {
+  return { order: Buffer.from(bytes).toString('base64'), decidedAtMs }
 }
 
 /** Returns the key that identifies an order and all of its renewals. */

@@ -2,8 +2,8 @@
  * Lets a publisher that was restored from a backup learn its own orders back from the holders.
  *
  * A node can't tell that it was restored, nor whom it has forgotten, so it asks each peer that connects
- * for a list. The orders are signed, so a peer can only withhold some or replay old ones. Whatever a
- * person decides later outranks those, because a renewal raises the sequence only by one.
+ * for a list. The orders are signed, so a peer can only withhold some or replay old ones. `OwnOrders`
+ * sees to it that whatever a person decides later outranks those.
  */
 import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
@@ -22,7 +22,9 @@ import {
   LIST_ORDERS,
   LISTED_ORDERS_MAX,
 } from './codec.js'
+import { knowsDecision } from './decisions.js'
 import { keyOf, type OrderBook, type OrderRecord } from './order-book.js'
+import type { OwnOrders } from './own-orders.js'
 
 const PAGES_MAX = 1_000
 const CALL_TIMEOUT_MS = 15_000
@@ -32,16 +34,12 @@ const CLAIMANTS_MAX = 16
 
 export interface OrderRecoveryComponents {
   book: OrderBook
-  references: Pick<References, 'pin' | 'pinOf' | 'endPin' | 'dropEnded'>
+  references: Pick<References, 'pin' | 'pinOf' | 'endPin'>
   calls: Pick<CallClient, 'call'>
   isConnected(peerId: string): boolean
   /** Fetches and pins a CID that a peer holds. */
   keepFrom(peerId: string, cid: CID, pin: Partial<FetchPin>, signal: AbortSignal): Promise<unknown>
-  /**
-   * Signs the order of a record again, above this sequence, if a person has asked for it since the
-   * start. Returns whether it did.
-   */
-  reassert(record: OrderRecord, sequence: number): Promise<boolean>
+  own: Pick<OwnOrders, 'admit'>
   /** Called when the holders of a record should be checked. */
   onChange(record: OrderRecord): void
   peerId: string
@@ -71,11 +69,9 @@ export class OrderRecovery {
   /** Responds to `list-orders` with a page of the orders that the caller itself has signed. */
   answer({ peer, payload }: Pick<Call, 'peer' | 'payload'>): { payload: Uint8Array } {
     const after = decodeListRequest(payload)
-    const { book } = this.#components
-    // A name may have moved to a version that this node doesn't have.
-    const names = book.names().filter(({ order }) => book.get(order) === undefined)
-    const page = [...book.list(), ...names]
-      .flatMap(({ order }) => (order.publisher === peer ? { order, key: keyOf(order) } : []))
+    const page = this.#components.book
+      .ordersOf(peer)
+      .map((order) => ({ order, key: keyOf(order) }))
       .filter(({ key }) => key > after)
       .sort((a, b) => (a.key < b.key ? -1 : 1))
     const listed = page.slice(0, LISTED_ORDERS_MAX)
@@ -112,7 +108,7 @@ export class OrderRecovery {
    * @param holder the peer, if it has listed the order as one that it keeps
    */
   async learn(order: CopyOrder, holder?: string): Promise<void> {
-    const { book, clock, reassert, onChange, log } = this.#components
+    const { book, clock, own, onChange, log } = this.#components
     const known = book.get(order)
     // A withdrawal is forgotten when it expires, and the orders before it expire no later.
     const isOutdated = order.label
@@ -120,14 +116,16 @@ export class OrderRecovery {
       : order.expiresAtMs <= clock.now()
     if (known === undefined && isOutdated) return
     const isNewer = order.sequence > (known?.order.sequence ?? 0)
-    if (isNewer && !(known && (await reassert(known, order.sequence)))) {
+    const overruling = await own.admit(order, async () => {
+      if (!isNewer) return
       log.info({ cid: formatCid(order.cid), peer: holder }, 'learned an order of this node back')
       await book.put(order, {
         madeCopies: order.copies,
         ...(!order.label && { isRestoring: true }),
       })
-    }
-    const record = book.get(order)!
+    })
+    const record = overruling ?? book.get(order)
+    if (record === undefined) return
     const { holders } = record
     const isToldOfEnd = order.copies === 0 && order.sequence === record.order.sequence
     const isUnknown = holder !== undefined && !holders.has(holder) && !isToldOfEnd
@@ -135,7 +133,7 @@ export class OrderRecovery {
       holders.set(holder, 0)
       await book.save(record)
     }
-    if (isNewer || isUnknown) onChange(record)
+    if (isNewer || isUnknown || overruling) onChange(record)
   }
 
   /**
@@ -149,14 +147,13 @@ export class OrderRecovery {
     const pin = await references.pinOf(cid)
     if (!record.isRestoring || record.order !== order) return
     if (order.copies === 0) {
-      // A name or another publisher may want the same CID, so only the owner's claim ends.
-      if (pin && !this.#isAskedAfter(pin, order) && (await references.endPin(cid, OWNER))) {
-        await references.dropEnded([cid])
+      // A name or another publisher may want the same CID, so only the owner's claim ends. Nobody has
+      // asked for that on this machine, so the chunks stay.
+      if (pin && !this.#isAskedAfter(pin, order) && (await references.endPin(cid, OWNER)))
         log.info(
           { cid: formatCid(cid) },
-          'unpinned a publication that was withdrawn after the backup',
+          'stopped serving a publication that was withdrawn after the backup',
         )
-      }
     } else if (!order.isTtl || order.expiresAtMs > clock.now()) {
       if (pin === undefined) {
         const provenFirst = [...record.holders].sort((a, b) => b[1] - a[1] || Math.random() - 0.5)
@@ -172,10 +169,13 @@ export class OrderRecovery {
   }
 
   /**
-   * Checks whether a person has asked for a pin after a withdrawal. The sequence of a withdrawal is its
-   * time, unless the clock was ahead, but it was certainly signed before this run of the node.
+   * Checks whether a person has asked for a pin after a withdrawal, which lists the requests that it
+   * knew of. One of 0.4.0 doesn't, but was signed by the time of its sequence, and before this run.
    */
   #isAskedAfter({ createdAt, askedAt = createdAt }: Pin, withdrawal: CopyOrder): boolean {
+    // Nobody has asked for a pin that was fetched back.
+    if (askedAt > 0 && withdrawal.decisionsMs?.length && !knowsDecision(withdrawal, askedAt))
+      return true
     const startedAt = this.#components.clock.now() - (performance.now() - this.#startedMs)
     return askedAt > Math.min(withdrawal.sequence, startedAt)
   }

@@ -1,0 +1,161 @@
+/**
+ * Signs all orders of this node, and decides what to do with those that other peers show it.
+ *
+ * A node that was restored from a backup meets orders of its own that it has forgotten. One that was
+ * signed in the knowledge of this node's last decision is later, and replaces it. Any other is earlier,
+ * whatever its sequence, so the decision is signed again above it.
+ */
+import { type Clock, DAY_MS, SerialQueue } from '../../base/index.js'
+import { formatCid } from '../../content/index.js'
+import type { Log } from '../../observability/index.js'
+import type { References } from '../../store/index.js'
+import { type CopyOrder, type OrderTerms, signOrder } from './codec.js'
+import { joinDecisions, knowsDecision } from './decisions.js'
+import { keptUntilMs, ORDER_MS } from './holder.js'
+import { type NameTerms, sequenceAfter } from './name-plan.js'
+import type { NameRecord, OrderBook, OrderRecord } from './order-book.js'
+
+/** Age at which an order is renewed. */
+const RENEW_MS = DAY_MS
+/** Bounds a contest between two running nodes that have the same key. */
+const REASSERTIONS_MAX = 3
+
+export interface OwnOrdersComponents {
+  book: OrderBook
+  references: Pick<References, 'pinOf'>
+  /** Signs with this node's key. */
+  sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
+  peerId: string
+  clock: Pick<Clock, 'now'>
+  log: Log
+}
+
+/** Changes this node's orders, one at a time. An order with a label is the order of that name. */
+export class OwnOrders {
+  readonly #components: OwnOrdersComponents
+  readonly #queue = new SerialQueue()
+  /** For what a person has decided in this run of the node, how often it was signed again. */
+  readonly #reassertions = new WeakMap<OrderRecord | NameRecord, number>()
+
+  constructor(components: OwnOrdersComponents) {
+    this.#components = components
+  }
+
+  /**
+   * Signs and durably stores what a person has asked for.
+   *
+   * @param options.found an order that another peer has, and that the new one must replace too
+   * @param options.state stored along with the order
+   */
+  decide(
+    terms: NameTerms,
+    { found, state }: { found?: CopyOrder | undefined; state?: Partial<OrderRecord> } = {},
+  ): Promise<OrderRecord> {
+    const { book, peerId: publisher, clock } = this.#components
+    return this.#queue.run(async () => {
+      const known = this.#recordOf(terms)?.order
+      const previous = (found?.sequence ?? 0) > (known?.sequence ?? 0) ? found : known
+      const nowMs = clock.now()
+      // A version of a name also overrides an earlier `pin rm` of its CID.
+      const sources = [terms, known, found, book.get({ cid: terms.cid, publisher })?.order]
+      const decisionsMs = joinDecisions([nowMs, nowMs], ...sources.map((it) => it?.decisionsMs))
+      const sequence = sequenceAfter(previous, nowMs)
+      const order = await this.#sign({ ...terms, publisher, sequence, decisionsMs }, nowMs)
+      const record = await book.put(order, state)
+      this.#reassertions.set(this.#recordOf(order)!, 0)
+      return record
+    })
+  }
+
+  /** Returns the terms that end an order. They outlast it, so that it can't be replayed. */
+  endOf(order: NameTerms): NameTerms {
+    const expiresAtMs = Math.max(order.expiresAtMs, this.#components.clock.now() + ORDER_MS)
+    return { ...order, copies: 0, isEnded: true, expiresAtMs }
+  }
+
+  /**
+   * Extends an order if that is due, and returns whether it did. The sequence rises only by one, so
+   * that a restored node can't overrule a later decision by renewing an old order.
+   */
+  async renew(order: CopyOrder): Promise<boolean> {
+    const { book, clock } = this.#components
+    const ageMs = clock.now() + ORDER_MS - order.expiresAtMs
+    if (order.copies === 0 || order.isTtl || Math.abs(ageMs) <= RENEW_MS) return false
+    return await this.#queue.run(async () => {
+      if (this.#recordOf(order)?.order.sequence !== order.sequence) return false
+      const terms = { ...order, sequence: order.sequence + 1, expiresAtMs: clock.now() + ORDER_MS }
+      await book.put(await this.#sign(terms, order.decidedAtMs))
+      return true
+    })
+  }
+
+  /**
+   * Calls `store` for an order that a peer has shown, unless it is an order of this node that a person
+   * has overruled since. Every order that may be this node's own must pass through here.
+   *
+   * @returns the record of the order that overrules it, if any
+   */
+  async admit(shown: CopyOrder, store: () => Promise<unknown>): Promise<OrderRecord | undefined> {
+    const { book, peerId, log } = this.#components
+    if (shown.publisher !== peerId) return void (await store())
+    return await this.#queue.run(async () => {
+      const order = (await this.#reassert(shown)) ?? (await this.#endIfUnpinned(shown))
+      if (order === undefined) return void (await store())
+      const fields = { cid: formatCid(shown.cid), label: shown.label }
+      log.info(fields, 'overruled an earlier order of this node')
+      return await book.put(order)
+    })
+  }
+
+  /** Signs a person's decision again if the shown order is earlier, but would outrank it. */
+  async #reassert(shown: CopyOrder): Promise<CopyOrder | undefined> {
+    const record = this.#recordOf(shown)
+    if (record?.order.decidedAtMs === undefined) return undefined
+    const { order } = record
+    if (shown.sequence < order.sequence || Buffer.compare(shown.bytes, order.bytes) === 0)
+      return undefined
+    if (!this.#precedes(shown, order)) {
+      // Nothing later than a decision of this run can have been forgotten.
+      const count = this.#reassertions.get(record) ?? Infinity
+      if (count >= REASSERTIONS_MAX) return undefined
+      this.#reassertions.set(record, count + 1)
+    }
+    const decisionsMs = joinDecisions(order.decisionsMs, shown.decisionsMs)
+    const expiresAtMs = Math.max(order.expiresAtMs, order.isEnded ? shown.expiresAtMs : 0)
+    const terms = { ...order, sequence: shown.sequence + 1, decisionsMs, expiresAtMs }
+    return await this.#sign(terms, order.decidedAtMs)
+  }
+
+  /**
+   * Ends a forgotten version of a name whose CID a person has unpinned since, as `pin rm` would have
+   * done. Like a renewal, that doesn't outrank a later version.
+   */
+  async #endIfUnpinned(shown: CopyOrder): Promise<CopyOrder | undefined> {
+    const { book, references } = this.#components
+    const { cid, publisher, label, isEnded, sequence } = shown
+    if (!label || isEnded || sequence <= (book.name(shown)?.order.sequence ?? 0)) return undefined
+    const removal = book.get({ cid, publisher })?.order
+    if (!removal?.isEnded || !this.#precedes(shown, removal)) return undefined
+    if ((await references.pinOf(cid)) !== undefined) return undefined
+    return await this.#sign({ ...shown, ...this.endOf(shown), sequence: sequence + 1 }, undefined)
+  }
+
+  /** Checks whether an order was signed before what a person has decided on this machine. */
+  #precedes(shown: CopyOrder, own: CopyOrder): boolean {
+    const nowMs = this.#components.clock.now()
+    // Once an order may have been deleted, later ones don't know of it.
+    if (own.decidedAtMs === undefined || (!own.label && keptUntilMs(own) <= nowMs)) return false
+    // Version 0.4.0 lists no decisions, so only a clock that is still ahead gives it away.
+    if (!shown.decisionsMs?.length) return shown.sequence > nowMs
+    return !knowsDecision(shown, own.decidedAtMs)
+  }
+
+  #recordOf({ cid, label }: Pick<OrderTerms, 'cid' | 'label'>) {
+    const { book, peerId: publisher } = this.#components
+    return label ? book.name({ publisher, label }) : book.get({ cid, publisher })
+  }
+
+  async #sign(terms: OrderTerms, decidedAtMs: number | undefined): Promise<CopyOrder> {
+    return { ...(await signOrder(terms, this.#components.sign)), decidedAtMs }
+  }
+}
