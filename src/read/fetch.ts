@@ -7,7 +7,6 @@ import {
   everyMs,
   type RunningOperations,
   streamEvents,
-  toDpsError,
 } from '../base/index.js'
 import {
   decodeManifest,
@@ -68,7 +67,10 @@ export interface FetcherComponents extends FetchRunComponents {
   isCacheable?(root: CID): Promise<boolean>
 }
 
-/** Watches a fetch, and fails it by rejecting. The blocks of a fetch that doesn't fit are not kept. */
+/**
+ * Watches a fetch, and fails it by rejecting. If a guarded fetch fails for any reason, the garbage
+ * collector may free its blocks at once, so that a peer can't exceed a limit by aborting transfers.
+ */
 export interface FetchGuard {
   /** Called before any chunk is fetched. `load` fetches and stores manifests. */
   inspect(load: LoadManifest, signal: AbortSignal): Promise<void>
@@ -218,9 +220,8 @@ export class Fetcher {
           }
           await lease.release().catch(ignoreDiskFull)
         } catch (error) {
-          const isTooLarge = guard && toDpsError(error).code === 'RESOURCE_EXHAUSTED'
-          // Keep the lease, so that the next attempt finds the chunks fetched so far.
-          await (isTooLarge ? lease.release() : lease.suspend()).catch(ignoreDiskFull)
+          // A suspended lease lets the next attempt resume, but no guard would count its chunks.
+          await (guard ? lease.release() : lease.suspend()).catch(ignoreDiskFull)
           throw error
         } finally {
           session.close()
