@@ -92,7 +92,17 @@ test('named get: other commands read the newest version or refuse, until the nam
   expect(hashesBelow(join(alone.cwd, 'copy'))).toEqual(hashesBelow(site.path))
   expect((await alone.run('get', ticket, '-o', 'other', '--force')).code).toBe(2)
   expect((await withNode.run('ls', ticket)).stdout).toContain('posts/')
-  expect((await withNode.run('stat', ticket)).code).toBe(0)
+  for (const path of [ticket, `${ticket}/posts/one`]) {
+    const outputOf = async (reader: typeof alone, ...args: string[]) => {
+      const { code, stdout, stderr } = await reader.run(...args, path)
+      expect(code, stderr).toBe(0)
+      return stdout
+    }
+    expect(await outputOf(alone, 'ls', '-l')).toBe(await outputOf(withNode, 'ls', '-l'))
+    const shape = await outputOf(alone, 'stat')
+    expect(shape).toMatch(/^Size +3 B$/m)
+    expect(await outputOf(withNode, 'stat')).toContain(shape)
+  }
   expect((await withNode.run('stat', '--chunks', `${ticket}/posts/one`)).code).toBe(0)
   expect((await withNode.run('du', ticket)).stdout).toContain('3 B')
   expect((await withNode.run('put', ticket, '/blog')).code).toBe(0)

@@ -207,7 +207,7 @@ export function noteUnconfirmed(context: CommandContext, version: NameVersion): 
 /**
  * Resolves a named ticket for a command other than `get`, and tells the user which version it is.
  *
- * @returns the version's target, and the temporary peer that has resolved it, if any
+ * @returns the version, and the temporary peer that has resolved it, if any
  * @throws the errors of {@link NameReader.newest}
  */
 export async function resolveNamed(context: CommandContext, named: NamedTarget) {
@@ -215,5 +215,5 @@ export async function resolveNamed(context: CommandContext, named: NamedTarget) 
   const version = await reader.newest()
   noteUnconfirmed(context, version)
   context.noteAsIs(`note: this is ${describeVersion(version)}`)
-  return { target: version.target, peer: reader.peer }
+  return { version, peer: reader.peer }
 }

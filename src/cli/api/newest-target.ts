@@ -19,5 +19,5 @@ export async function newestOf(
   if (!('label' in target)) return target
   // Don't search if the command will fail for lack of a node.
   await context.node()
-  return (await (await import('./named-target.js')).resolveNamed(context, target)).target
+  return (await (await import('./named-target.js')).resolveNamed(context, target)).version.target
 }

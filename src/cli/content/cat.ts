@@ -5,7 +5,6 @@
 
 import { isClusterPath } from '../../client/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
-import { introducePublisher, needsTemporaryPeer } from '../api/fetching.js'
 import { readStateOf } from '../api/paths.js'
 import { type Opener, resuming } from '../api/resuming.js'
 import { RetryingNode } from '../api/retrying-node.js'
@@ -13,6 +12,7 @@ import { type NamedTarget, parseAnyTarget, type Target } from '../api/target.js'
 import { toStdout } from '../local/stdout.js'
 import { lookingFor } from './content.js'
 import type { IpfsTarget } from './ipfs-target.js'
+import { readTarget } from './read-target.js'
 
 /**
  * Runs `cat`: writes a file, or a byte range of it, to stdout. The file can be a path on the drive,
@@ -23,20 +23,17 @@ export const cat: CliCommand = async (context, [given], options) => {
   if (ofIpfs !== undefined) {
     return (await import('./ipfs.js')).catFromIpfs(context, ofIpfs, options)
   }
-  const parsed = await targetOf(String(given))
-  const { target, peer } =
-    typeof parsed !== 'string' && 'label' in parsed
-      ? await (await import('../api/named-target.js')).resolveNamed(context, parsed)
-      : { target: parsed, peer: undefined }
+  const target = await targetOf(String(given))
   const offset = (options.offset as number | undefined) ?? 0
   const length = options.length as number | undefined
   const range = { ...downloadOptions(context), offset, ...(length === undefined ? {} : { length }) }
-  if (typeof target !== 'string' && (await needsTemporaryPeer(context, target)))
-    return (await import('./temporary-get.js')).catAsTemporaryPeer(context, target, range, peer)
-  const { client } = await context.node()
   // The first request is not retried, so the command fails immediately if the node doesn't respond.
-  const node = new RetryingNode(context, client)
+  const connect = async () => {
+    const { client } = await context.node()
+    return { client, node: new RetryingNode(context, client) }
+  }
   if (typeof target === 'string') {
+    const { client, node } = await connect()
     const state = await readStateOf(context, client, options)
     const first = await client.downloadPath(target, { ...range, ...state })
     // Resume only with the same CID, so that two versions are never spliced together. An empty CID
@@ -45,12 +42,23 @@ export const cat: CliCommand = async (context, [given], options) => {
     const rest: Opener = (client, range) => client.downloadPath(target, { ...range, ...same })
     return toStdout(context, resuming(node, range, rest, first))
   }
-  if (length === 0) return
-  await introducePublisher(context, target)
-  context.progress.waiting(lookingFor(target.cid))
-  const open: Opener = (client, range) =>
-    client.download(target.cid, { ...range, path: target.names })
-  await toStdout(context, resuming(node, range, open, await open(client, range)))
+  await readTarget(context, target, {
+    command: [
+      'cat',
+      ...(offset > 0 ? ['--offset', `${offset}`] : []),
+      ...(length === undefined ? [] : ['--length', `${length}`]),
+    ],
+    async withNode({ cid, names }) {
+      const { client, node } = await connect()
+      if (length === 0) return
+      context.progress.waiting(lookingFor(cid))
+      const open: Opener = (client, range) => client.download(cid, { ...range, path: names })
+      await toStdout(context, resuming(node, range, open, await open(client, range)))
+    },
+    async withPeer(target, peer) {
+      await (await import('./temporary-get.js')).catAsTemporaryPeer(context, target, range, peer)
+    },
+  })
 }
 
 /**

@@ -7,7 +7,8 @@
  * asked to connect to the publisher in the background.
  *
  * The commands connect with `context.node()`, so they also work on the data directory of a stopped
- * node, although they then can't fetch from peers.
+ * node, although they then can't fetch from peers. `ls` and `stat` use a temporary peer whenever `get`
+ * would.
  *
  * Long operations stream events from the node and end with a summary. A stream that ends without
  * its summary is reported as an error, so that an interrupted fetch, garbage collection or
@@ -27,13 +28,12 @@ import { DpsError } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { introducePublisher } from '../api/fetching.js'
-import { newestTarget } from '../api/newest-target.js'
 import { memberNames } from '../api/node-names.js'
-import { canonicalCid, parseTarget } from '../api/target.js'
+import { canonicalCid, parseAnyTarget, parseTarget, type Target } from '../api/target.js'
 import { TICKET_PREFIX } from '../api/ticket.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { listPath, statPath } from '../namespace/show.js'
-import { statJson, statScreen } from '../namespace/stat.js'
+import { shapeJson, shapeRows, statJson, statScreen } from '../namespace/stat.js'
 import { EXIT_PARTIAL, tilde, usageError } from '../output/errors.js'
 import { count, humanBytes, localMinute, shown } from '../output/format.js'
 import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
@@ -51,6 +51,7 @@ import {
   unpinnedNameText,
 } from './name-pins.js'
 import { isEndedPin, pinJson, pinLabel, withdrawalJson, withdrawalNotes } from './pin-wording.js'
+import { readTarget } from './read-target.js'
 
 /** Runs `ls`: lists a path on the drive, or the entries under a CID. */
 export const ls: CliCommand = async (context, [given = '/'], options) => {
@@ -59,12 +60,34 @@ export const ls: CliCommand = async (context, [given = '/'], options) => {
     await listPath(context, String(given), { long, options })
     return
   }
-  const target = await newestTarget(context, String(given))
-  const { client } = await context.node()
-  await introducePublisher(context, target)
-  const request = { cid: target.ref, timeoutMs: context.settings.get.timeoutMs }
-  context.progress.waiting(lookingFor(target.cid))
-  const entries = client.content.list(request, { signal: context.signal })
+  await readTarget(context, await parseAnyTarget(String(given)), {
+    command: long ? ['ls', '-l'] : ['ls'],
+    async withNode(target) {
+      const { client } = await context.node()
+      const request = { cid: target.ref, timeoutMs: context.settings.get.timeoutMs }
+      context.progress.waiting(lookingFor(target.cid))
+      const entries = client.content.list(request, { signal: context.signal })
+      await printEntries(context, target, entries, long)
+    },
+    async withPeer(target, peer) {
+      const { listWithPeer } = await import('./temporary-get.js')
+      await printEntries(context, target, listWithPeer(context, target, peer), long)
+    },
+  })
+}
+
+async function printEntries(
+  context: CommandContext,
+  target: Target,
+  entries: AsyncIterable<{
+    name: string
+    kind: string
+    cid: string
+    sizeBytes: number
+    target: string
+  }>,
+  long: boolean,
+): Promise<void> {
   for await (const entry of entries) {
     const { kind, cid, sizeBytes } = entry
     // Listing a file returns a single entry without a name, so fall back to the last component of
@@ -151,16 +174,24 @@ export const stat: CliCommand = async (context, [given], options) => {
     await statPath(context, String(given), options)
     return
   }
-  const target = await newestTarget(context, String(given))
-  const { client } = await context.node()
-  await introducePublisher(context, target)
-  context.progress.waiting(lookingFor(target.cid))
-  const answer = await client.content.stat(
-    { cid: target.ref, timeoutMs: context.settings.get.timeoutMs },
-    { signal: context.signal, timeoutMs: STAT_MS_MAX },
-  )
-  if (context.json) context.value(statJson(answer))
-  else statScreen(context, answer, await memberNames(context))
+  await readTarget(context, await parseAnyTarget(String(given)), {
+    command: ['stat'],
+    async withNode(target) {
+      const { client } = await context.node()
+      context.progress.waiting(lookingFor(target.cid))
+      const answer = await client.content.stat(
+        { cid: target.ref, timeoutMs: context.settings.get.timeoutMs },
+        { signal: context.signal, timeoutMs: STAT_MS_MAX },
+      )
+      if (context.json) context.value(statJson(answer))
+      else statScreen(context, answer, await memberNames(context))
+    },
+    async withPeer(target, peer) {
+      const shape = await (await import('./temporary-get.js')).statWithPeer(context, target, peer)
+      if (context.json) context.value(shapeJson(shape))
+      else shapeRows(context, shape)
+    },
+  })
 }
 
 /**

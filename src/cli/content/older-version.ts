@@ -29,6 +29,17 @@ export function noteOlder(context: CommandContext, version: NameVersion): void {
   context.note(getHint(version, separateName(version)))
 }
 
+/**
+ * Like {@link getError}, for a command that only reads.
+ *
+ * @param command the name of the command, followed by its options
+ */
+export function readError(error: unknown, version: NameVersion, command: string[]): unknown {
+  if (version.older === undefined || !isUnfetchable(error)) return error
+  const words = [command[0]!, olderTarget(version), ...command.slice(1)].map(shellWord)
+  return unfetchable(error, version, `to read that version, run: dps-node ${words.join(' ')}`)
+}
+
 /** Like {@link getError}, for a `pin add` that could not start following a name. */
 export async function followError(context: CommandContext, named: NamedTarget, error: unknown) {
   if (!isUnfetchable(error) || (await ticketNeedsTemporaryPeer(context))) return error
@@ -52,9 +63,13 @@ function unfetchable(cause: unknown, version: NameVersion, hint: string): DpsErr
 }
 
 function getHint(version: NameVersion, output: string | undefined): string {
-  const ticket = [olderTicket(version), ...version.target.names].join('/')
+  const ticket = olderTarget(version)
   const words = output === undefined ? [ticket] : [ticket, '-o', output]
   return `to download that version, run: dps-node get ${words.map(shellWord).join(' ')}`
+}
+
+function olderTarget(version: NameVersion): string {
+  return [olderTicket(version), ...version.target.names].join('/')
 }
 
 function separateName({ older, target }: NameVersion): string {

@@ -1,4 +1,4 @@
-/** Implements `get` and `cat` with a temporary peer, for machines that aren't running a node. */
+/** Implements `get`, `cat`, `ls` and `stat` with a temporary peer, for machines without a running node. */
 import {
   copyOf,
   Deadline,
@@ -9,7 +9,7 @@ import {
 } from '../../base/index.js'
 import { formatCid, parseCid } from '../../content/index.js'
 import type { TemporaryPeer, TemporaryReader } from '../../ephemeral-peer/index.js'
-import { outageNotice } from '../../read/index.js'
+import { outageNotice, shapeOf } from '../../read/index.js'
 import type { CommandContext, Options } from '../api/context.js'
 import type { Downloader } from '../api/downloaders.js'
 import { outageTimeoutMs } from '../api/fetching.js'
@@ -26,6 +26,7 @@ import {
   type SavedDownload,
   writeFolder,
 } from '../local/write-folder.js'
+import type { ContentShape } from '../namespace/stat.js'
 import { usageError } from '../output/errors.js'
 
 /**
@@ -101,11 +102,7 @@ export async function catAsTemporaryPeer(
   range: { offset?: number; length?: number },
   peer?: TemporaryPeer,
 ): Promise<number> {
-  const { reader, found } = await find(
-    context,
-    peer ?? (await startFetcher(context, target)),
-    target,
-  )
+  const { reader, found } = await find(context, peer, target)
   if (found.kind === 'directory')
     throw usageError(`${formatCid(found.cid)} is a folder`, 'save it with: dps-node get TICKET')
   const options = { ...range, signal: context.signal }
@@ -113,8 +110,28 @@ export async function catAsTemporaryPeer(
   return 0
 }
 
-/** Loads the target's manifest. */
-async function find(context: CommandContext, peer: TemporaryPeer, target: Target) {
+/** Lists a folder with a temporary peer. Like the API, it yields one entry without a name for a file. */
+export async function* listWithPeer(context: CommandContext, target: Target, peer?: TemporaryPeer) {
+  const { reader, found } = await find(context, peer, target)
+  const { kind, sizeBytes } = found
+  const cid = formatCid(found.cid)
+  if (kind === 'directory') yield* folderOf(reader, cid).entries()
+  else yield { name: '', kind, cid, sizeBytes, target: '' }
+}
+
+/** Describes a file or folder with a temporary peer. */
+export async function statWithPeer(
+  context: CommandContext,
+  target: Target,
+  peer?: TemporaryPeer,
+): Promise<ContentShape> {
+  const { found } = await find(context, peer, target)
+  return shapeOf(found.cid, found)
+}
+
+/** Loads the target's manifest. It starts a peer unless one is given. */
+async function find(context: CommandContext, running: TemporaryPeer | undefined, target: Target) {
+  const peer = running ?? (await startFetcher(context, target))
   const { cid, names, publisher, holders = [] } = target
   const { signal, settings } = context
   context.progress.waiting('looking for peers that have it')

@@ -246,8 +246,9 @@ const UNKNOWN_TIMEOUT_MS = 5_000
  * Downloads a folder to `path`. A new folder appears under its final name only after all entries
  * have been written or skipped.
  *
- * @throws if the folder itself can't be listed or created, or has too many entries. No new folder
- *   is left behind, except that a partial download is kept after a lost connection so that the next
+ * @throws if the folder itself can't be listed or created, or has too many entries, or if it is a
+ *   version of a name and none of its data can be fetched. No new folder is left behind,
+ *   except that a partial download is kept after a lost connection so that the next
  *   run can resume
  */
 export async function writeFolder(
@@ -267,6 +268,9 @@ export async function writeFolder(
     await writer.folder(folder, [], !merge && (await writer.makeFolder([], folder.attributes)))
     await writer.finish()
     if (!merge) {
+      // A peer that has refused a version may still have its manifests, which are of no use alone.
+      const isEmpty = writer.missing !== undefined && writer.written.sizeBytes === 0
+      if (isEmpty && init.nameId !== undefined) throw writer.missing
       // `path` may be an empty folder. If it is no longer empty, this fails.
       if (statOf(path) !== undefined) await rmdir(path)
       await renamePath(root, path, { mayCopyFolder: true })
@@ -346,6 +350,8 @@ class FolderWriter {
    * worth keeping. Small files are cheaper to download again than to verify.
    */
   hasLargeFiles = false
+  /** The first error of an entry whose data could not be fetched. */
+  missing: unknown
   /** The path that the folder will have once it is complete. */
   readonly #finalPath: string
   readonly #parts: DownloadParts
@@ -661,6 +667,7 @@ class FolderWriter {
     // files.
     if (!isLocal(error) && (code === 'INVALID_ARGUMENT' || code === 'RESOURCE_EXHAUSTED'))
       throw error
+    if (isMissing(error)) this.missing ??= error
     if (isNameTaken(error)) this.#refuse(names, NAME_TAKEN)
     // Node.js appends the system call and the temporary path after a comma, so cut that off.
     else

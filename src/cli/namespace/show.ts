@@ -84,7 +84,9 @@ export async function statPath(
           })
       : undefined
   if (!context.json) {
-    screen(context, answer, content, await memberNames(context))
+    const own = entry.kind === 'directory' ? await ownFolders(context, client) : undefined
+    const isLeading = own?.every((folder) => !`${entry.path}/`.startsWith(`${folder}/`)) === true
+    screen(context, answer, { content, isLeading }, await memberNames(context))
     return
   }
   const { name: _, ...known } = entryJson(entry)
@@ -101,10 +103,11 @@ export async function statPath(
 
 const NO_CONTENT = { chunks: 0, chunkSizeBytes: 0, copies: [] }
 
+/** @param isLeading whether it only leads to the caller's folders, so that its entries aren't counted */
 function screen(
   context: CommandContext,
   { entry, policy, policyFrom, holders, failuresTolerated, vault }: StatPathResponse,
-  content: StatResponse | undefined,
+  { content, isLeading }: { content: StatResponse | undefined; isLeading: boolean },
   { names, hasDisks }: MemberNames,
 ): void {
   if (entry === undefined) return
@@ -128,7 +131,7 @@ function screen(
     if (content !== undefined) print('Here', exactSize(content.localBytes))
   }
   if (entry.kind === 'directory') {
-    print('Entries', grouped(entry.entries))
+    if (!isLeading) print('Entries', grouped(entry.entries))
     print('Policy', policyText)
   }
   if (entry.kind === 'symlink') print('Target', shown(entry.target))

@@ -18,9 +18,16 @@ export function exactSize(bytes: number): string {
   return bytes < 1024 ? humanBytes(bytes) : `${humanBytes(bytes)} (${bytes} bytes)`
 }
 
-/** Converts the response of `stat` for a CID to its `--json` form. */
-export function statJson(answer: StatResponse): Record<string, unknown> {
-  const { cid, kind, sizeBytes, chunks, chunkSizeBytes, sha256, chunking, entries } = answer
+/** The part of `stat` that follows from a CID's root block, and so needs no node. */
+export type ContentShape = Pick<
+  StatResponse,
+  'cid' | 'kind' | 'sizeBytes' | 'chunks' | 'chunkSizeBytes' | 'sha256' | 'chunking' | 'entries'
+>
+
+/** Converts the shape of a CID to its `--json` form. */
+export function shapeJson(shape: ContentShape): Record<string, unknown> {
+  const { cid, kind, sizeBytes, chunks, chunkSizeBytes, sha256, chunking, entries } = shape
+  const ofFolder = kind === 'directory' ? { entries } : {}
   return {
     cid,
     kind,
@@ -28,19 +35,35 @@ export function statJson(answer: StatResponse): Record<string, unknown> {
     chunks,
     chunkSizeBytes,
     sha256: sha256 || null,
+    chunking,
+    ...ofFolder,
+  }
+}
+
+/** Prints the shape of a CID as labelled rows. */
+export function shapeRows(context: CommandContext, shape: ContentShape): void {
+  row(context, 'CID', shape.cid)
+  row(context, 'Kind', shape.kind)
+  row(context, 'Size', exactSize(shape.sizeBytes))
+  if (shape.kind === 'directory') row(context, 'Entries', grouped(shape.entries))
+  else fileRows(context, shape)
+}
+
+/** Converts the response of `stat` for a CID to its `--json` form. */
+export function statJson(answer: StatResponse): Record<string, unknown> {
+  return {
+    ...shapeJson(answer),
     copies: answer.copies.map(({ peerId, where, confirmedAtMs }) => ({
       peerId,
       where,
       confirmedAt: confirmedAtMs > 0 ? new Date(confirmedAtMs).toISOString() : null,
     })),
     ...(answer.copiesWanted > 0 && { copiesWanted: answer.copiesWanted }),
-    chunking,
     localBytes: answer.localBytes,
     pinned: answer.pinned || null,
     ...(answer.policy === ''
       ? {}
       : { policy: answer.policy, failuresTolerated: answer.failuresTolerated ?? null }),
-    ...(kind === 'directory' ? { entries } : {}),
   }
 }
 
@@ -50,14 +73,7 @@ export function statScreen(
   answer: StatResponse,
   { names, hasDisks }: MemberNames,
 ): void {
-  row(context, 'CID', answer.cid)
-  row(context, 'Kind', answer.kind)
-  row(context, 'Size', exactSize(answer.sizeBytes))
-  if (answer.kind === 'directory') {
-    row(context, 'Entries', grouped(answer.entries))
-  } else {
-    fileRows(context, answer)
-  }
+  shapeRows(context, answer)
   row(context, 'Here', exactSize(answer.localBytes))
   row(context, 'Pinned', pinnedText(answer))
   if (answer.failuresTolerated !== undefined)
@@ -100,7 +116,7 @@ export function redundancyText(
 /**
  * Prints the `stat` rows that are specific to files: chunk count, chunk size, chunking and SHA-256.
  */
-export function fileRows(context: CommandContext, answer: StatResponse): void {
+export function fileRows(context: CommandContext, answer: ContentShape): void {
   row(context, 'Chunks', grouped(answer.chunks))
   row(context, 'Chunk size', exactSize(answer.chunkSizeBytes))
   if (answer.chunking !== '') row(context, 'Chunking', answer.chunking)
