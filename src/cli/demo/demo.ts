@@ -22,9 +22,24 @@ export const demo: CliCommand = async (context, _args, options) => {
   if (process.platform !== 'win32') process.once('SIGHUP', () => process.kill(process.pid))
   await tour(sandbox)
   if (options.exit === true) return
-  let pids = await livingPeers(sandbox, [])
-  await announce(context, sandbox)
   // Ctrl-C is the normal way to exit. The demo also ends when the user has stopped all peers.
+  await untilPeersExit(sandbox, () => announce(context, sandbox), signal)
+}
+
+type SandboxPeers = Pick<Sandbox, 'peers' | 'pidOf'>
+
+/**
+ * Waits until the processes of all peers have exited, or the signal is aborted.
+ *
+ * @param onWatching is called once their process ids are known
+ */
+export async function untilPeersExit(
+  sandbox: SandboxPeers,
+  onWatching: () => Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
+  let pids = await livingPeers(sandbox, [])
+  await onWatching()
   while (!signal.aborted && pids.length > 0) {
     await delay(POLL_MS, { signal }).catch(() => {})
     pids = await livingPeers(sandbox, pids)
@@ -32,7 +47,7 @@ export const demo: CliCommand = async (context, _args, options) => {
 }
 
 /** Returns the process ids of the peers. One that has released its data directory may be exiting. */
-async function livingPeers(sandbox: Sandbox, earlier: readonly number[]): Promise<number[]> {
+async function livingPeers(sandbox: SandboxPeers, earlier: readonly number[]): Promise<number[]> {
   const running = await Promise.all(sandbox.peers.map((peer) => sandbox.pidOf(peer)))
   return [...new Set([...earlier.filter(isAlive), ...running.filter((pid) => pid !== undefined)])]
 }
