@@ -22,10 +22,10 @@ import {
   type CopyKeeperComponents,
   ExposedPins,
   FilesService,
-  IncompletePins,
   IpfsContents,
   ipfsAnnouncer,
   NameResolver,
+  PinIntegrity,
   PrivacyGuard,
   pinAnnouncer,
   pinExpiry,
@@ -92,17 +92,29 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     connectedPeers: () => host?.peers().map(({ peerId }) => peerId) ?? [],
   })
   const exposedPins = new ExposedPins({ references, metadata, log })
-  const incompletePins = new IncompletePins(
-    { store, references, disks: storage.disks, table: tableOf(environment, 'pin-check'), log },
+  const integrity = new PinIntegrity(
+    {
+      store,
+      references,
+      disks: storage.disks,
+      table: tableOf(environment, 'pin-check'),
+      complete: (cid, options) => files.complete(cid, options),
+      log,
+    },
     { isOffline: settings.offline },
   )
-  const orders = copyKeeperOf(environment, init, swarm && host && { ...swarm, host }, () => files)
+  const orders = copyKeeperOf(
+    environment,
+    { ...init, integrity },
+    swarm && host && { ...swarm, host },
+    () => files,
+  )
   const files: FilesService = new FilesService({
     ...shared,
     orders,
     privacy,
     hashOf: (cid) => hashHere(metadataParts, cid),
-    isIncomplete: async (cid) => incompletePins.has(cid) || (await orders.isDamaged(cid)),
+    isIncomplete: (cid) => integrity.isIncomplete(cid),
     isOfCluster: (cid) => cache.isOfCluster(cid),
     noteCached: (cid) => void cache.note(cid),
     isCacheable: (cid) => cache.isCacheable(cid, metadataParts.members.records, peerId),
@@ -139,11 +151,11 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   })
   const parts: Part[] = [
     cache,
-    incompletePins,
     ...vaultReading.parts,
     ...(swarm?.parts ?? []),
     files,
     ...(swarm ? [pinExpiry({ references, discovery: swarm.discovery, log })] : []),
+    integrity,
     orders,
     ...paths.parts,
   ]
@@ -164,7 +176,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     orders,
     privacy,
     exposedPins,
-    incompletePins,
+    integrity,
     cache,
     ipfs: ipfs.contents,
     paths,
@@ -264,7 +276,11 @@ function swarmOf(
 /** Creates the service that keeps copies of publications on independent peers. */
 function copyKeeperOf(
   { settings, identity, peerId, meta, clock, log }: Environment,
-  { storage: { store, references, disks }, metadataParts: { members } }: DataPlaneInit,
+  {
+    storage: { store, references },
+    metadataParts: { members },
+    integrity,
+  }: DataPlaneInit & { integrity: PinIntegrity },
   swarm: (CopyKeeperComponents['swarm'] & { network: SwarmNetwork }) | undefined,
   files: () => FilesService,
 ): CopyKeeper {
@@ -280,8 +296,7 @@ function copyKeeperOf(
     settings.diskOf === undefined && (members.isMember(peer) || allow.includes(peer))
   const sign = (bytes: Uint8Array) => identity.privateKey.sign(bytes)
   const content = {
-    damageVersion: () => `${disks.quarantinedCount} ${disks.version}`,
-    complete: (cid, options) => files().complete(cid, options),
+    integrity,
     keepFrom: (peer, cid, pin, signal) => files().keepFrom(peer, cid, pin, { signal }),
     pinAdd: (cid, pin, signal) => {
       // The CID in an order is no more secret than the one in a ticket.

@@ -53,7 +53,7 @@ export function registerProblemSources(environment: Environment, planes: Planes)
     data.paths.keptBranches,
     data.orders,
     data.exposedPins,
-    data.incompletePins,
+    data.integrity,
     metadataParts.machine.pinStores,
     collector,
     purged,

@@ -101,7 +101,7 @@ export class PrivacyGuard {
     const { references, isMember } = this.#components
     const view = await this.#view()
     if ((await references.pinOf(root))?.isIntended || (view && isPublic(view, root))) return
-    if (from === undefined) await this.checkRoot(root)
+    if (from === undefined && by === OWNER) await this.checkRoot(root)
     await references.settle(options)
     let strangers = [...new Set([from ?? [], sources].flat())].filter((id) => !isMember(id))
     const limit = new Limit(REQUESTS_AT_ONCE)

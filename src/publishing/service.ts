@@ -27,15 +27,11 @@ import {
   toDpsError,
 } from '../base/index.js'
 import {
-  AUTO_CHUNKING,
-  chunkBytesMax,
   type Digest,
   type DirectoryEntry,
-  digestHex,
   digestOf,
   directoryEntries,
   eachOnce,
-  effectiveChunking,
   formatCid,
   type HashPool,
   kindOf,
@@ -79,6 +75,7 @@ import {
   type PinInfo,
   readStoredFile,
   type StatResult,
+  shapeOf,
 } from '../read/index.js'
 import {
   type ChunkStore,
@@ -108,8 +105,6 @@ const SLABS = 8
 /** How long `stat` searches for copies on other peers. */
 const COPIES_WAIT_MS = 1_000
 const LOOKUP_BLOCKS = 512
-/** Placeholder shown as the hash of a composed file until its real hash is known. */
-const PENDING = 'pending'
 
 export interface FilesComponents {
   store: Pick<ChunkStore, 'put' | 'barrier' | 'has' | 'get' | 'getPart' | 'stats'>
@@ -155,7 +150,7 @@ export interface FilesComponents {
   /** Returns the sha2-256 of a composed file, if the cluster knows it. */
   hashOf?(cid: CID): Promise<Digest | undefined>
   /** Returns whether a pin is known to have missing or corrupt blocks. */
-  isIncomplete?(cid: CID): Promise<boolean>
+  isIncomplete?(cid: CID): boolean
   /** Returns whether the cluster stores this CID. */
   isOfCluster?(cid: CID): Promise<boolean>
   /** Called with a root CID when blocks below it are about to be stored as cache. */
@@ -402,8 +397,9 @@ export class FilesService {
     const { claim, isRestored, guard, ...options } = rest
     const { privacy } = this.#components
     const { from } = options
-    // A peer that offers the content may show that it has its own copy of a private file.
-    if (from === undefined) await privacy?.checkRoot(cid)
+    // A peer that offers the content, or has signed an order for it, may show that it has its own copy
+    // of a private file. Refusing it unseen would tell that peer that the drive has the file.
+    if (from === undefined && claim === undefined) await privacy?.checkRoot(cid)
     const approve: FetchPin['approve'] = async (peers, signal) => {
       await privacy?.check(cid, { sources: peers, from, by: claim?.by, signal })
       await check?.(peers, signal)
@@ -578,7 +574,7 @@ export class FilesService {
   }
 
   async #pinned(cid: CID): Promise<Pick<PinInfo, 'kind' | 'sizeBytes' | 'isIncomplete'>> {
-    const isIncomplete = await this.#components.isIncomplete?.(cid)
+    const isIncomplete = this.#components.isIncomplete?.(cid)
     return { ...(await this.#shapeOf(cid)), ...(isIncomplete && { isIncomplete }) }
   }
 
@@ -607,8 +603,6 @@ export class FilesService {
     const isChecked = ({ peerId }: CopyResult) => holders.some((each) => each.peerId === peerId)
     const own = { peerId, where: 'this node', error: '', confirmedAtMs: Date.now() }
     const known = {
-      cid: formatCid(cid),
-      localBytes: local.bytes,
       pinned: (await references.pinOf(cid)) === undefined ? ('' as const) : ('recursive' as const),
       copies: [
         ...(local.complete ? [own] : []),
@@ -617,39 +611,14 @@ export class FilesService {
       ],
       ...(copiesWanted && { copiesWanted }),
     }
-    if (kindOf(cid) === 'chunk') {
-      const { sizeBytes } = await describe(cid, this.#fetcher, session, abort)
-      const sha256 = digestHex(digestOf(cid))
-      const kind = 'file' as const
-      const one = { kind, sizeBytes, chunks: 1, chunkSizeBytes: sizeBytes, sha256, entries: 0 }
-      return { ...known, ...one, chunking: '' }
-    }
     const root = await openRoot(cid, load, abort)
+    const { maxEntries } = options
+    if (root.kind === 'directory' && maxEntries)
+      for await (const _ of walkFolder(cid, load, { ...abort, maxEntries }));
+    const isComposed = root.kind === 'file' && root.sha256 === undefined
+    const shape = shapeOf(cid, root, isComposed ? await this.#components.hashOf?.(cid) : undefined)
     // Duplicate chunks were counted only once, so report the full size if the content is complete.
-    const here = (sizeBytes: number) => (local.complete ? sizeBytes : local.bytes)
-    if (root.kind === 'directory') {
-      const { maxEntries } = options
-      if (maxEntries) for await (const _ of walkFolder(cid, load, { ...abort, maxEntries }));
-      const { kind, sizeBytes, entries } = root
-      const file = { chunks: 0, chunkSizeBytes: 0, sha256: '', chunking: '' as const }
-      return { ...known, ...file, kind, sizeBytes, entries, localBytes: here(sizeBytes) }
-    }
-    const { kind, sizeBytes, chunks, chunking } = root
-    const sha256 = root.sha256 ?? (await this.#components.hashOf?.(cid))
-    // New chunks of a composed file use the default chunking.
-    const cutBy = root.sha256 ? chunking : effectiveChunking(AUTO_CHUNKING, sizeBytes)
-    const chunkSizeBytes = cutBy === undefined ? 0 : chunkBytesMax(cutBy)
-    return {
-      ...known,
-      localBytes: here(sizeBytes),
-      kind,
-      sizeBytes,
-      chunks,
-      chunkSizeBytes,
-      sha256: sha256 ? digestHex(sha256) : PENDING,
-      chunking: root.sha256 ? (chunking?.kind ?? '') : 'composed',
-      entries: 0,
-    }
+    return { ...known, ...shape, localBytes: local.complete ? root.sizeBytes : local.bytes }
   }
 
   /**

@@ -3,7 +3,7 @@
 import type { CID } from 'multiformats/cid'
 import { describe, expect, test, vi } from 'vitest'
 import { DAY_MS, delay } from '../../src/base/index.js'
-import { cidOf, digestOf, fileChunks, sha256 } from '../../src/content/index.js'
+import { cidOf, digestOf, fileChunks, formatCid, sha256 } from '../../src/content/index.js'
 import { newChallenge } from '../../src/healing/index.js'
 import { CallClient } from '../../src/network/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
@@ -132,18 +132,20 @@ test('a holder does not confirm a copy with a quarantined chunk, and heals it', 
   const { digest } = (await collect(fileChunks(cid, storedBlocks(holder.store))))[100]!
   swarm.isFetchingBroken = true
   await holder.store.quarantine(digest, 'a test')
-  holder.quarantined++
+  holder.disks.quarantinedCount++
   const results = await again(publisher, cid, 1, sizeBytes)
   expect(results).toMatchObject([{ code: 'DATA_LOSS', error: expect.stringContaining('damaged') }])
   expect(publisher.keeper.facts()).toMatchObject([{ confirmed: 0 }])
-  expect(await holder.keeper.isDamaged(cid)).toBe(true)
+  expect(holder.integrity.facts()).toEqual([
+    { code: 'pins-incomplete', count: 1, cid: formatCid(cid) },
+  ])
 
   swarm.isFetchingBroken = false
   await holder.restart()
   await again(publisher, cid, 1, sizeBytes)
   await eventually('it is healed', async () => (await holder.store.has([digest]))[0])
   await untilHealthy(publisher)
-  expect(await holder.keeper.isDamaged(cid)).toBe(false)
+  expect(holder.integrity.isIncomplete(cid)).toBe(false)
 })
 
 describe('renewal', () => {

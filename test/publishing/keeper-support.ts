@@ -10,7 +10,12 @@ import { loadIdentity } from '../../src/network/host/identity.js'
 import { silentLog as log } from '../../src/observability/index.js'
 import { type CopyOrder, decodeOrder } from '../../src/publishing/copies/codec.js'
 import type { NameResolver } from '../../src/publishing/copies/name-resolver.js'
-import { CopyKeeper, type CopyKeeperComponents, FilesService } from '../../src/publishing/index.js'
+import {
+  CopyKeeper,
+  type CopyKeeperComponents,
+  FilesService,
+  PinIntegrity,
+} from '../../src/publishing/index.js'
 import { type FilesNetwork, offlineNetwork } from '../../src/read/index.js'
 import { openMeta, References } from '../../src/store/index.js'
 import { startHost } from '../network/host-support.js'
@@ -53,6 +58,16 @@ export class KeeperSwarm {
     const known = new KnownFiles({ meta, store })
     const network = this.#network()
     const files = new FilesService({ store, references, known, hashes, network, peerId })
+    const disks = { version: 'disk', quarantinedCount: 0, onChange: () => () => {} }
+    const integrity = new PinIntegrity(
+      {
+        ...{ store, references, disks, log },
+        table: meta.sublevel<string, Uint8Array>('pin-check', { valueEncoding: 'view' }),
+        complete: (cid, options) => files.complete(cid, options),
+      },
+      { isOffline: false },
+    )
+    await integrity.start()
     const allow = new Set(allowed.map(({ peerId }) => peerId))
     const sign = (bytes: Uint8Array) => privateKey.sign(bytes)
     const replicate: ChunkClient['replicate'] = (to, cid, _, { order, signal } = {}) => {
@@ -80,8 +95,7 @@ export class KeeperSwarm {
           ...{ store, references, swarm, sign, peerId, clock, log, quotaBytes: 0 },
           table: tableOf(rows),
           isAllowed: (publisher) => allow.has(publisher),
-          damageVersion: () => `${peer.quarantined}`,
-          complete: (cid, options) => files.complete(cid, options),
+          integrity,
           keepFrom: (from, cid, pin, signal) => files.keepFrom(from, cid, pin, { signal }),
           pinAdd: (cid, pin, signal) => files.pinAdd(cid, pin, { signal }),
         },
@@ -95,7 +109,8 @@ export class KeeperSwarm {
       ...{ peerId, host, discovery, addr, store, references, files, allow, sign, resolver },
       keeper: undefined as unknown as CopyKeeper,
       rows: new Map<string, Uint8Array>(),
-      quarantined: 0,
+      disks,
+      integrity,
       connect: (other: { addr: string }) => host.connect(other.addr),
       /** Restarts the keeper, with the orders of a backup if one is given. */
       async restart(rows?: Map<string, Uint8Array>) {
@@ -128,6 +143,7 @@ export class KeeperSwarm {
     }
     cleanUp(async () => {
       await peer.keeper.stop()
+      await integrity.stop()
       await files.stop()
       await references.stop()
       await hashes.close()

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { describe, expect, test, vi } from 'vitest'
 import { DAY_MS, DpsError } from '../../src/base/index.js'
-import { parseCid } from '../../src/content/index.js'
+import { digestHex, digestOf, parseCid } from '../../src/content/index.js'
 import { PROBLEM_KINDS } from '../../src/health/kinds.js'
 import { CallClient, CallServer } from '../../src/network/index.js'
 import { silentLog } from '../../src/observability/index.js'
@@ -23,6 +23,7 @@ import { NameVersions } from '../../src/publishing/copies/name-versions.js'
 import type { FollowRequest } from '../../src/publishing/copies/names.js'
 import { OrderBook } from '../../src/publishing/copies/order-book.js'
 import { COPIES_PROTOCOL, CopySurvey } from '../../src/publishing/copies/survey.js'
+import { pinExpiry } from '../../src/publishing/index.js'
 import { deferred } from '../gateway/fakes.js'
 import { startHost } from '../network/host-support.js'
 import { at, collect, summaryOf } from '../support/files.js'
@@ -126,6 +127,54 @@ test.each(['follower', 'friend'])(
     await eventually('its end', async () => !(await other.pins(interrupted)))
   },
 )
+
+test.each(['follower', 'friend'])(
+  'a %s keeps no lease on the blocks of a transfer that was broken off',
+  async (role) => {
+    const { swarm, publisher, other } = await pair({ isFriend: role === 'friend' })
+    const put = other.store.put.bind(other.store)
+    const stored = vi.spyOn(other.store, 'put').mockImplementation((...args) => {
+      swarm.isFetchingBroken = true
+      return put(...args)
+    })
+    await publish(publisher, { copies: role === 'friend' ? 1 : 0 })
+    if (role === 'follower') await expect(follow(other, publisher)).rejects.toThrow('nobody has it')
+    expect(stored).toHaveBeenCalled()
+    expect(other.references.suspendedLeases()).toEqual([])
+  },
+)
+
+test('a peer that connects while a name moves gets no copy in place of its friend', async () => {
+  const { swarm, publisher, other } = await pair({ isFriend: true, graceMs: DAY_MS })
+  await publish(publisher, { copies: 1 })
+  await other.leave()
+  // The name has moved, but the friend has not been asked for its copy yet.
+  vi.spyOn(publisher.keeper, 'issue').mockResolvedValueOnce([])
+  const moved = await publish(publisher, { copies: 1 })
+  // The visit of a new peer takes the orders in turn, so this one shows that it has passed the name.
+  const later = await publisher.publish(1)
+  const spare = await swarm.add(publisher)
+  await spare.connect(publisher)
+  await eventually('its first copy', () => spare.pins(later))
+  expect(await spare.pins(moved)).toBe(false)
+})
+
+test('the files inside a folder are no longer announced when its name ends', async () => {
+  const publisher = await new KeeperSwarm().add()
+  const { references, files } = publisher
+  const cid = await publish(publisher)
+  const [file] = await collect(files.list(cid))
+  expect(await files.isPublic(cid)).toBe(true)
+  const forgotten: string[] = []
+  const forgetFreed = async (cids: Iterable<CID>) =>
+    void forgotten.push(...[...cids].map((each) => digestHex(digestOf(each))))
+  const worker = pinExpiry({ references, discovery: { forgetFreed }, log: silentLog })
+  await worker.start()
+  cleanUp(() => worker.stop())
+  await publisher.keeper.names.unpinAt(cid)
+  const key = digestHex(digestOf((file as { cid: CID }).cid))
+  await eventually('the end of its announcement', () => forgotten.includes(key))
+})
 
 test('the limit on entries applies to every version of a followed name', async () => {
   const { publisher, other } = await pair()

@@ -1,7 +1,7 @@
 // @module-tag full
 /** Names that follow updates, among whole nodes in this process. */
 import { randomBytes } from 'node:crypto'
-import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { formatTicket } from '../../src/cli/api/ticket-codec.js'
@@ -256,7 +256,38 @@ test('names: a follower keeps its version if the next is too large, private or u
   await untilAt(follower, last.cid)
 })
 
-test('names: if the newest version was skipped, get and pin add fail and suggest the older one', async () => {
+test('names: a follower takes a version that its publisher can send, even if it has it privately', async () => {
+  const publisher = await start()
+  await publish(publisher)
+  const follower = await startFollower(publisher)
+  const bytes = randomBytes(1_000)
+  const own = await follower.client.put(bytes, '/diary')
+  expect((await publish(publisher, bytes)).cid).toBe(own.cid)
+  await untilAt(follower, own.cid)
+})
+
+test('names: get saves no empty folder from the manifests of a version that a friend has refused', async () => {
+  const publisher = await start()
+  const friend = await startFriend(publisher, { 'exchange.quota': 200_000 })
+  const options = { cwd: tempDir(), env: { HOME: tempDir() } }
+  const run = ({ dataDir }: LocalPeer, ...args: string[]) =>
+    cli(['--data-dir', dataDir, ...args], options)
+  const site = tempDir()
+  for (const sizeBytes of [1_000, 300_000]) {
+    writeFileSync(join(site, 'film'), randomBytes(sizeBytes))
+    await run(publisher, 'publish', '-r', site, '--as', label, '--replicate', '1')
+  }
+  await untilNamed(friend, { named: { state: 'failed' } })
+  await publisher.node.stop()
+  const gone = { peerId: idOf(publisher), addrs: [] }
+  const ticket = formatTicket({ cid: '', label, name: 'd', publisher: gone })
+  const { code, stderr } = await run(friend, 'get', ticket, '--timeout', '1s')
+  expect(stderr).toMatch(/could not fetch version 2 of blog.*: version 1 of blog/)
+  expect([0, 3]).not.toContain(code)
+  expect(readdirSync(options.cwd)).toEqual([])
+})
+
+test('names: if the newest version was skipped, commands fail and suggest the older one', async () => {
   const publisher = await start()
   const bytes = randomBytes(1_000)
   const first = await publish(publisher, bytes)
@@ -284,11 +315,19 @@ test('names: if the newest version was skipped, get and pin add fail and suggest
   }
   const get = await hintOf('get', ticket, '-o', 'out')
   const pinAdd = await hintOf('pin', 'add', ticket, '--max-size', '1MB')
+  const [cat, ls, stat] = await Promise.all([
+    hintOf('cat', ticket, '--offset', '990'),
+    hintOf('ls', '-l', ticket),
+    hintOf('stat', ticket),
+  ])
   expect(existsSync(join(options.cwd, 'out'))).toBe(false)
 
   const other = await start()
   expect(await run(other, ...get)).toMatchObject({ code: 0 })
   expect(readFileSync(join(options.cwd, 'out'))).toEqual(bytes)
+  expect([cat[0], ...cat.slice(2)]).toEqual(['cat', '--offset', '990'])
+  expect(await run(other, ...cat)).toMatchObject({ code: 0 })
+  for (const args of [ls, stat]) expect((await run(other, ...args)).stdout).toContain(first.cid)
   expect(await run(other, ...pinAdd)).toMatchObject({ code: 0 })
   expect(await pinsOf(other)).toMatchObject([{ cid: first.cid, state: 'pinned' }])
   const found = await other.client.node.resolveName({ publisher: gone!.peerId, label })

@@ -19,8 +19,8 @@ import {
   type PinClaim,
   type References,
 } from '../../store/index.js'
+import type { PinIntegrity } from '../pin-integrity.js'
 import type { CopyAnswer, CopyOrder } from './codec.js'
-import type { CopyIntegrity } from './integrity.js'
 import { idOfName, keyOf, type NameRecord, type OrderBook, type OrderRecord } from './order-book.js'
 import { CopySpace, type CopySpaceComponents, type SpaceReservation } from './space.js'
 import type { CopySurvey } from './survey.js'
@@ -39,7 +39,7 @@ const TIE_PAUSE_MS = 2_000
 
 export interface CopyHolderComponents extends Omit<CopySpaceComponents, 'orderedBy'> {
   book: OrderBook
-  integrity: Pick<CopyIntegrity, 'isIntact' | 'doubt'>
+  integrity: Pick<PinIntegrity, 'isIntact' | 'doubt'>
   store: CopySpaceComponents['store'] & Pick<ChunkStore, 'quarantine'>
   references: CopySpaceComponents['references'] &
     Pick<References, 'pin' | 'pinOf' | 'endPin' | 'assignClaims' | 'arePublic' | 'isPublicNow'>

@@ -35,6 +35,7 @@ import { type Call, CallClient, CallServer, type Host } from '../../network/inde
 import type { Log } from '../../observability/index.js'
 import type { PinInfo, PinStatus } from '../../read/index.js'
 import type { Pin } from '../../store/index.js'
+import type { PinIntegrity } from '../pin-integrity.js'
 import { Arrivals } from './arrivals.js'
 import {
   type CopyOrder,
@@ -46,7 +47,6 @@ import {
   RESOLVE_NAME,
 } from './codec.js'
 import { CopyHolder, type CopyHolderComponents, type KeepCopy, ORDER_MS } from './holder.js'
-import { CopyIntegrity, type CopyIntegrityComponents } from './integrity.js'
 import { KeptNames, type KeptNamesComponents } from './names.js'
 import { OrderBook, type OrderRecord } from './order-book.js'
 import { OwnOrders } from './own-orders.js'
@@ -76,11 +76,9 @@ const IN_FLIGHT_PER_PEER_MAX = 4
 
 export interface CopyKeeperComponents
   extends Omit<CopyHolderComponents, 'book' | 'clock' | 'integrity'>,
-    Pick<CopyIntegrityComponents, 'damageVersion' | 'complete'>,
     Pick<OrderRecoveryComponents, 'keepFrom'>,
     Pick<KeptNamesComponents, 'pinAdd'> {
-  store: CopyHolderComponents['store'] & CopyIntegrityComponents['store']
-  references: CopyHolderComponents['references'] & CopyIntegrityComponents['references']
+  integrity: Pick<PinIntegrity, 'isIntact' | 'isIncomplete' | 'doubt' | 'heal' | 'onChange'>
   /** The table of orders. Its `put` must be durable. */
   table: Pick<Table, 'put' | 'del' | 'iterator'>
   /** Undefined if this node runs without a network. It can then only withdraw orders. */
@@ -136,7 +134,7 @@ export class CopyKeeper implements Part {
   readonly #book: OrderBook
   readonly #own: OwnOrders
   readonly #holder: CopyHolder
-  readonly #integrity: CopyIntegrity
+  readonly #stopWatchingPins: () => void
   readonly #calls: CallClient | undefined
   readonly #silent: SilentPeers | undefined
   readonly #arrivals: Arrivals | undefined
@@ -167,11 +165,10 @@ export class CopyKeeper implements Part {
     this.#log = log
     this.#book = new OrderBook(components.table)
     this.#own = new OwnOrders({ ...components, book: this.#book, log })
-    const onChange = (cid: CID) => {
+    this.#stopWatchingPins = components.integrity.onChange((cid) => {
       for (const record of this.#book.list(cid)) this.#recheck(record)
-    }
-    this.#integrity = new CopyIntegrity({ ...components, onChange, log })
-    this.#holder = new CopyHolder({ ...components, book: this.#book, integrity: this.#integrity })
+    })
+    this.#holder = new CopyHolder({ ...components, book: this.#book })
     const streams = components.swarm?.host
     const init = {
       protocol: COPIES_PROTOCOL,
@@ -238,10 +235,11 @@ export class CopyKeeper implements Part {
 
   /** Cancels running repairs, and stops serving checks. */
   async stop(): Promise<void> {
+    this.#stopWatchingPins()
     await this.names.stop()
     this.#unsubscribe?.()
     await Promise.all([this.#arrivals?.stop(), this.#worker.stop(), this.#running.stop()])
-    await Promise.all([this.#recovery.stop(), this.#integrity.stop()])
+    await this.#recovery.stop()
     await this.#server?.stop()
     await this.#calls?.stop()
   }
@@ -349,11 +347,6 @@ export class CopyKeeper implements Part {
   statusOf(pin: Pin): PinStatus {
     const { peerId: self, clock } = this.#components
     return statusOf(pin, this.#book, { self, nowMs: clock.now() })
-  }
-
-  /** Checks whether a copy was found damaged, and still is. */
-  async isDamaged(cid: CID): Promise<boolean> {
-    return this.#integrity.isDamaged(cid) && !(await this.#integrity.isIntact(cid))
   }
 
   /** Returns the wanted number of copies of a CID, and the other peers that have proven theirs. */
@@ -466,7 +459,7 @@ export class CopyKeeper implements Part {
       if (holders.has(peerId) || publisher === peerId) {
         const isOwed = publisher === self && (order.copies === 0 || record.isRestoring)
         const isMissed = this.#isShort(record) && !this.#progressOf(record).proven?.has(peerId)
-        if (isOwed || isMissed || this.#integrity.isDamaged(order.cid))
+        if (isOwed || isMissed || this.#components.integrity.isIncomplete(order.cid))
           this.#recheck(record, peerId)
         continue
       }
@@ -551,8 +544,8 @@ export class CopyKeeper implements Part {
       if (mayRenew && record.isRestoring) await this.#renewWithoutContent(record, signal)
       return
     }
-    const isIntact = await this.#integrity.isIntact(cid, { signal })
-    if (!isIntact) this.#integrity.heal(cid)
+    const isIntact = await this.#components.integrity.isIntact(cid, { signal })
+    if (!isIntact) this.#components.integrity.heal(cid)
     if (!(isOwn || isAllowed(publisher))) return
     if (!mayRenew && !this.#holder.isActive(record.order))
       return await this.#askPublisher(record, signal)
