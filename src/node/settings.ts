@@ -1,10 +1,12 @@
 /** The validated settings that a node runs with. */
+
 import type { ChildProcess } from 'node:child_process'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
 import { type CommandForm, HIDDEN } from '../base/index.js'
 import type { KeptScratch } from '../localfs/index.js'
 import type { LogLevel } from '../observability/index.js'
+import type { PinProcessSettings } from '../store/index.js'
 
 export type Mode = 'local_only' | 'cluster_only' | 'hybrid' | 'cloud'
 
@@ -59,10 +61,10 @@ export interface NodeSettings {
    */
   save?: (key: string, value: unknown) => Promise<void>
   /**
-   * Spawns the process for a protected disk with the given settings. Set by `start`. Without it,
-   * protected disks don't run.
+   * Spawns a process for a protected disk, either its member or its pin store. Set by `start`.
+   * Without it, protected disks don't run.
    */
-  spawnDiskMember?: (settings: NodeSettings) => ChildProcess
+  spawnDiskMember?: (settings: NodeSettings | PinProcessSettings) => ChildProcess
   /**
    * Set only for a disk member: the peer id and data directory of its host, and the folder of its
    * disk.

@@ -21,8 +21,10 @@ export function storageOf(environment: Environment, { isOnline }: { isOnline: bo
     clock: systemClock,
     log,
   })
+  // A command that uses a stopped node's data directory serves nobody else, and should start quickly.
+  const spawn = settings.offline ? undefined : settings.spawnDiskMember
   const disks = new Disks(
-    { log, metrics, errors, ...(settings.reportsDamage && { onCorruption: () => {} }) },
+    { log, metrics, errors, spawn, ...(settings.reportsDamage && { onCorruption: () => {} }) },
     {
       paths: dir.paths,
       peerId,

@@ -7,7 +7,6 @@
  *
  * See docs/internals/machines.md#pins.
  */
-import { rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import {
@@ -184,7 +183,6 @@ export class PinStores {
       const what = `the drive's files were moved, but some pins were not (${message})`
       throw new DpsError(code, what, { cause, reason: 'PINS_NOT_MOVED' })
     }
-    await rmdir(store.path).catch(() => {})
   }
 
   /** Checks whether pins are on their way from the host's own disks to the pin stores. */

@@ -42,6 +42,8 @@ export {
 } from './multi-disk/disks.js'
 export type { ChunkStoreView, DiskGroup, FreeSpaceQueue } from './multi-disk/joined-chunk-store.js'
 export { type DriveLocation, isOnDriveOf, locationOf } from './multi-disk/physical-drives.js'
+export type { PinProcessSettings } from './multi-disk/process-messages.js'
+export { servePinStore } from './multi-disk/serve-store.js'
 export { type MetaDb, openMeta } from './references/meta.js'
 export {
   claimedBy,

@@ -1,6 +1,13 @@
 // @module-tag full
 /** The pins of a server with protected disks use those disks, and not its small system disk. */
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { publish } from '../support/commands.js'
@@ -33,6 +40,16 @@ function pinBytes(...disks: LoopDisk[]): number {
 
 function fullestOf(disks: LoopDisk[]): LoopDisk {
   return disks.toSorted((a, b) => pinBytes(b) - pinBytes(a))[0]!
+}
+
+function openFilesOf(pid: number): string[] {
+  return readdirSync(`/proc/${pid}/fd`).flatMap((name) => {
+    try {
+      return readlinkSync(`/proc/${pid}/fd/${name}`)
+    } catch {
+      return []
+    }
+  })
 }
 
 async function expectContent(node: TestNode, cid: string, original: string): Promise<void> {
@@ -163,23 +180,37 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     await files.check(server)
   })
 
-  test('pins leave space for the drive, and a hung disk does not stop it', async () => {
-    const { disks, server, protect, ownBytes } = await setUp(3)
+  test('pins leave space for the drive', async () => {
+    const { server, protect, ownBytes } = await setUp(3)
     await protect()
-    const small = await fileOf(MIB, 2)
-    await publish(server, [small])
     const refused = await server.run(['publish', await fileOf(700 * MIB, 1)], PATIENT)
     expect(refused.stderr).toMatch(/the disk holding \S+pins is full: .* reserved for the drive/)
     expect(ownBytes()).toBeLessThan(4 * MIB)
     const files = new Files()
     await files.put(server, 70 * MIB)
+    await files.check(server)
+  })
 
-    const resume = fullestOf(disks).hang()
+  test('a disk that hangs while it stores a pin stops neither the drive nor the pin', async () => {
+    const { disks, server, protect } = await setUp(3)
+    await protect()
+    const [small, film] = [await fileOf(MIB, 98), await fileOf(60 * MIB, 99)]
+    const before = await publish(server, [small])
+    // The film fits into the same run, so it goes to this disk, whether or not it has begun.
+    const hung = fullestOf(disks)
+    const publishing = server.ok(['publish', '-Q', film], PATIENT)
+    await eventually('the film is being stored', () => pinBytes(hung) > 8 * MIB, PATIENT)
+    const resume = hung.hang()
+    const files = new Files()
     await files.put(server, MIB)
     await files.check(server)
     await untilStatus(server, /Health +problems/)
+    const cid = (await publishing).stdout.trim()
+    await expectContent(server, cid, film)
+    expect(openFilesOf(server.pid).filter((path) => path.includes('/pins/'))).toEqual([])
     resume()
     await untilStatus(server, PROTECTED)
+    await expectContent(server, before.cid, small)
   })
 
   test('with one data disk, a published file still gets a copy on each disk', async () => {

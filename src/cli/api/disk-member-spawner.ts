@@ -1,4 +1,4 @@
-/** Starts the `start --disk-member` process of a protected disk. */
+/** Starts the `start --disk-member` processes of a protected disk. */
 import { memoryFor } from '../../base/index.js'
 import type { NodeSettings } from '../../node/index.js'
 import type { Io } from '../output/io.js'
@@ -8,7 +8,7 @@ import { ownCommand } from './own-command.js'
 /** Minimum size of a semi-space. With less, a disk spends most of its time collecting garbage. */
 const SEMI_SPACE_BYTES_MIN = 4 * 2 ** 20
 
-/** Returns the function that a node calls to spawn a disk member process. */
+/** Returns the function that a node calls to spawn a disk's member or pin store. */
 export function diskMemberSpawner({
   io,
   settings,
@@ -19,13 +19,14 @@ export function diskMemberSpawner({
   const [program, ...script] = ownCommand()
   const words = [...script, 'start', '--disk-member', '--data-dir', settings.dataDir]
   return (memberSettings) => {
-    const shareBytes = memoryFor('semiSpace', undefined, memberSettings.node.memoryBytes)
+    const member = 'pinsAt' in memberSettings ? undefined : memberSettings
+    const shareBytes = member ? memoryFor('semiSpace', undefined, member.node.memoryBytes) : 0
     const options = { semiSpaceBytes: Math.max(SEMI_SPACE_BYTES_MIN, shareBytes), heapBytes: 0 }
     // Load the module lazily, because most nodes never need it.
     const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
       env: { ...runtimeEnvironment(io.env, options), DPS_NODE: '', DPS_TOKEN: '' },
       // A process that hangs on its disk can't be killed, and must not hold a command's pipe open.
-      stdio: ['ignore', 'ignore', memberSettings.offline ? 'pipe' : 'inherit', 'ipc'],
+      stdio: ['ignore', 'ignore', member?.offline ? 'pipe' : 'inherit', 'ipc'],
       serialization: 'advanced',
       windowsHide: true,
     })

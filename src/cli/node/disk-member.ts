@@ -1,11 +1,12 @@
 /**
  * Runs the processes of protected disks. The host node starts one `start --disk-member` process per
- * disk.
+ * disk, and another one for the disk's pin store if it has one.
  */
 import { once } from 'node:events'
 import { delay, toDpsError } from '../../base/index.js'
 import type { NodeSettings } from '../../node/index.js'
 import type { MemberMessage } from '../../protected-disks/index.js'
+import type { PinProcessSettings } from '../../store/index.js'
 import type { CommandContext } from '../api/context.js'
 import { usageError } from '../output/errors.js'
 
@@ -30,8 +31,11 @@ export async function serveDisk({ signal, io }: CommandContext): Promise<number>
     return 1
   }
   const hostEnded = process.connected ? once(process, 'disconnect') : Promise.resolve()
-  const [settings] = ((await Promise.race([once(process, 'message'), hostEnded])) ??
-    []) as NodeSettings[]
+  const [settings] = ((await Promise.race([once(process, 'message'), hostEnded])) ?? []) as (
+    | NodeSettings
+    | PinProcessSettings
+  )[]
+  if (settings !== undefined && 'pinsAt' in settings) return await servePins(settings, hostEnded)
   if (settings?.diskOf === undefined) return 0
   const { machine, diskPath, hostDir } = settings.diskOf
   const { missingDisk, watchOwnDisk } = await import('../../protected-disks/index.js')
@@ -53,6 +57,27 @@ export async function serveDisk({ signal, io }: CommandContext): Promise<number>
   } finally {
     await node.stop().catch(() => {})
   }
+}
+
+/** Runs a pin store. Its host kills this process after closing the store, so signals are ignored. */
+async function servePins(
+  settings: PinProcessSettings,
+  hostEnded: Promise<unknown>,
+): Promise<number> {
+  const { servePinStore } = await import('../../store/index.js')
+  const { processMemoryRelease } = await import('../../observability/index.js')
+  servePinStore(
+    {
+      send: (message) => process.send!(message, undefined, {}, () => {}),
+      onMessage: (listener) => process.on('message', listener),
+    },
+    settings,
+  )
+  for (const part of processMemoryRelease(async () => {})) await part.start()
+  await hostEnded
+  // The host has crashed. Its successor needs the store's lock, and a normal exit waits for the disk.
+  process.kill(process.pid, 'SIGKILL')
+  return 1
 }
 
 /**

@@ -142,6 +142,12 @@ export interface LevelChunkStoreInit {
   layout?: Partial<VolumeSizes> | undefined
 }
 
+/**
+ * Decides which chunks are garbage. No put or lookup that was issued after the decision may reach
+ * the store before `mark` has been called.
+ */
+type GarbageJudge = (chunks: ChunkInfo[], mark: (isGarbage: boolean[]) => void) => Promise<void>
+
 const TRUST_MS = 3600 * 1000
 /**
  * Amount of written but unsynced data, in bytes, at which the store starts a barrier on its own to
@@ -670,11 +676,22 @@ export class LevelChunkStore implements ChunkStore, Part {
     candidates: AsyncIterable<Digest>,
     options: ChunkCollectOptions,
   ): Promise<{ chunks: number; bytes: number }> {
+    const judge: GarbageJudge = async (chunks, mark) =>
+      mark(chunks.map((chunk) => options.isGarbage(chunk)))
+    return this.collectWith(candidates, judge, options)
+  }
+
+  /** Like {@link collect}, for a caller that needs time to decide what is garbage. */
+  collectWith(
+    candidates: AsyncIterable<Digest> | Iterable<Digest>,
+    judge: GarbageJudge,
+    options: Omit<ChunkCollectOptions, 'isGarbage'>,
+  ): Promise<{ chunks: number; bytes: number }> {
     return this.#whileFreeing(options, async () => {
       const freed = { chunks: 0, bytes: 0 }
       let batch: Digest[] = []
       const free = async () => {
-        for (const info of await this.#free(batch, options)) {
+        for (const info of await this.#free(batch, judge, options.erases)) {
           freed.chunks++
           freed.bytes += info.sizeBytes
         }
@@ -692,21 +709,27 @@ export class LevelChunkStore implements ChunkStore, Part {
     })
   }
 
-  async #free(digests: readonly Digest[], options: ChunkCollectOptions): Promise<ChunkInfo[]> {
+  async #free(
+    digests: readonly Digest[],
+    judge: GarbageJudge,
+    erases = false,
+  ): Promise<ChunkInfo[]> {
     if (digests.length === 0) return []
     const found = await this.#databases.index.find(digests)
-    const deleting: IndexEntry[] = []
-    for (const [i, digest] of digests.entries()) {
+    const isIndexed = (digest: Digest) => !this.#recent.has(digestKey(digest))
+    const entries = digests.flatMap((digest, i) => {
       const at = found[i] ?? this.#databases.index.findQuarantined(digest)
-      const key = digestKey(digest)
-      if (at === undefined || this.#recent.has(key)) continue
-      if (!options.isGarbage(infoOf({ digest, at }))) continue
-      this.#deleting.add(key)
-      deleting.push({ digest, at })
-    }
+      return at !== undefined && isIndexed(digest) ? { digest, at } : []
+    })
+    if (entries.length === 0) return []
+    let deleting: IndexEntry[] = []
     try {
+      await judge(entries.map(infoOf), (isGarbage) => {
+        deleting = entries.filter(({ digest }, i) => isGarbage[i] && isIndexed(digest))
+        for (const { digest } of deleting) this.#deleting.add(digestKey(digest))
+      })
       const { log, index } = this.#databases
-      const placeToErase = options.erases ? (at: Location) => placeOf(log, at) : undefined
+      const placeToErase = erases ? (at: Location) => placeOf(log, at) : undefined
       return (await index.remove(deleting, placeToErase)).map(infoOf)
     } finally {
       for (const { digest } of deleting) this.#deleting.delete(digestKey(digest))

@@ -21,11 +21,11 @@
  *
  * The list also has the pin stores on the machine's protected disks. They are opened, checked and
  * retired like disks, but hold nothing that the cluster counts on, so their state is kept out of
- * what the node reports about itself. See docs/internals/machines.md#pins.
+ * what the node reports about itself. Each runs in a process of its own. See
+ * docs/internals/machines.md#pins.
  */
 
-import { mkdir, stat } from 'node:fs/promises'
-import { isAbsolute, join, relative, resolve, sep } from 'node:path'
+import { isAbsolute, relative, resolve, sep } from 'node:path'
 import {
   type AbortOptions,
   assert,
@@ -48,7 +48,6 @@ import type { Fact } from '../../health/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
 import type { SharedSequence } from '../chunks/chunk-log.js'
 import type { ChunkInfo, ChunkStore, CorruptChunk } from '../chunks/chunk-store.js'
-import { LevelChunkStore } from '../chunks/level-chunk-store.js'
 import { isReadOnly, ReadOnlyError } from '../chunks/read-only.js'
 import { storeMetrics } from '../chunks/store-metrics.js'
 import type { VolumeSizes } from '../chunks/volumes.js'
@@ -58,31 +57,36 @@ import {
   DiskList,
   type DiskMarker,
   diskIdOf,
-  eraseDisk,
   isInDataDir,
-  lostMarkerError,
   markDisk,
-  markerFileOf,
   readMarker,
 } from '../data-dir/disk-list.js'
 import { releaseBallast, type SharedSpace, unknownSizeError } from '../data-dir/disk-space.js'
-import { type ProbeResult, probeFileSystem } from '../data-dir/file-system-probe.js'
-import { DISK } from '../data-dir/missing-files.js'
-import { isOnReadOnlyMount } from '../data-dir/mount-of.js'
-import { PoolGuard } from '../data-dir/pool-guard.js'
-import { makePrivate } from '../data-dir/private-folder.js'
 import { StallWatch } from '../data-dir/stall-watch.js'
 import type { DiskError, DiskErrors, DiskIdentity } from './disk-errors.js'
-import { type DriveLabel, labelOf } from './drive-label.js'
 import { DriveSensors, type DriveState } from './drive-sensors.js'
 import { JoinedChunkStore, type JoinedDisk } from './joined-chunk-store.js'
-import { drivesOf } from './physical-drives.js'
+import {
+  checkFolder,
+  type DiskCheck,
+  deviceOf,
+  markPinStore,
+  type OpenDisk,
+  type OpenDiskComponents,
+  type OpenDiskInit,
+  openDisk,
+  requireMarker,
+} from './open-disk.js'
+import { openRemoteDisk } from './remote-store.js'
+import { StoreProcess, type StoreProcessComponents } from './store-process.js'
 
 export interface DisksComponents {
   log: Log
   metrics?: Metrics
   onCorruption?(corruption: CorruptChunk): void
   errors?: DiskErrors
+  /** Starts the process of a pin store. Without it, the pin stores run in this process. */
+  spawn?: StoreProcessComponents['spawn'] | undefined
 }
 
 export interface DisksInit {
@@ -161,22 +165,10 @@ export interface CheckedDisk extends DiskIdentity {
   dataDir: string | undefined
 }
 
-interface Opened extends JoinedDisk, ProbeResult, DriveLabel {
-  id: string
-  store: LevelChunkStore
-  pool: PoolGuard | undefined
+interface Opened extends Omit<JoinedDisk, 'id' | 'store'>, OpenDisk {
   /** The value of `store.losses` that was last reported. */
   reportedLosses: number
   leave(): void
-}
-
-/** The result of polling a disk's marker. */
-interface DiskCheck {
-  /**
-   * The id in the disk's marker. Undefined if there is no marker, or if part of the disk's pool is
-   * missing.
-   */
-  id: string | undefined
 }
 
 interface Disk {
@@ -192,11 +184,8 @@ interface Disk {
   earlyErrors?: DiskError[]
   /** The pending check, while it is waiting for the disk to respond. */
   pendingCheck?: Promise<DiskCheck> | undefined
-  /**
-   * The last warning about the disk's marker, so that an unrepairable marker isn't logged on every
-   * check.
-   */
-  markerWarning?: string | undefined
+  /** Set after a pin store's process could not open it, to space out the next attempts. */
+  retry?: { atMs: number; delayMs: number } | undefined
   /**
    * Promise that is pending while the store of a failed disk is being closed. Closing can't finish
    * while the disk is hung.
@@ -205,6 +194,8 @@ interface Disk {
 }
 
 const CHECK_MS = 5_000
+/** Maximum time between attempts to open a pin store, each of which starts a process. */
+const RETRY_MS_MAX = 60_000
 /**
  * How long a disk may be unavailable before its chunks count as lost. The delay allows for a disk
  * that is mounted shortly after the node starts.
@@ -219,6 +210,7 @@ const FULL_BYTES = 4 * 1024 * 1024
 const RETIRE_PASSES_MAX = 5
 /** A disk that can't be opened finds the same errors in every attempt. */
 const EARLY_ERRORS_MAX = 16
+const NO_READINGS: DriveState = { celsius: 0, hoursOn: 0 }
 const AWAIT_RETIRE = 'wait for the retirement to finish; to check on it, run: dps-node disk ls'
 
 /** Manages the disks of a node and exposes them as a single chunk store. */
@@ -238,6 +230,8 @@ export class Disks implements Part {
   readonly #changing = new SerialQueue()
   readonly #watcher: PacedWorker
   #disks: Disk[] = []
+  /** The latest process of each pin store, by the peer id of its disk's member. */
+  readonly #processes = new Map<string, StoreProcess>()
   /** Detects a hang of the disk that holds the data directory, and therefore the metadata. */
   readonly #rootStalls: StallWatch
   /** The file system that held the data directory at the start. */
@@ -304,10 +298,11 @@ export class Disks implements Part {
     const paths = stores.map(({ listed }) => listed.path)
     // A relocation reads two folders.
     if (!found.includes(undefined)) for (const path of paths) await this.#relocate(path)
-    for (const [i, disk] of stores.entries()) {
+    const open = async (disk: Disk, i: number) => {
       if (found[i] !== undefined) await this.#open(disk, this.#init.acceptsLoss)
       else disk.problem = new DpsError('UNAVAILABLE', `${disk.listed.path} is not responding`)
     }
+    await Promise.all(stores.map(open))
   }
 
   /** The listed disks without the pin stores. */
@@ -351,7 +346,9 @@ export class Disks implements Part {
   openPinStore(member: string, path: string, { creates }: { creates: boolean }): Promise<void> {
     return this.#changing.run(async () => {
       const known = this.#disks.find(({ listed }) => listed.pinsOf === member)
-      const { id: foundId, pinsOf = member } = (await readMarker(path)) ?? {}
+      if (known?.opened === undefined && this.#isStuck(member)) return
+      const marker = await withDeadline(this.#checkMs, path, () => readMarker(path))
+      const { id: foundId, pinsOf = member } = marker ?? {}
       // The disk may have been emptied or moved, and its store must not continue as if it had not.
       const isSame = known?.listed.path === path && known.listed.id === foundId
       if (known?.opened && !isSame) await this.#closeBroken(known, known.opened, { id: undefined })
@@ -359,11 +356,7 @@ export class Disks implements Part {
       // The disks have swapped places, and the list of protected disks doesn't show that yet.
       if (pinsOf !== member) return
       if (!isSame) {
-        // Not recursive, so that nothing is created in the mount point of a missing disk.
-        await mkdir(path, { mode: 0o700 }).catch((error) => {
-          if (error.code !== 'EEXIST') throw error
-        })
-        const { id } = await markDisk(path, { peerId: this.#init.peerId!, pinsOf })
+        const id = await this.#markPinStore(member, path)
         const disk = this.#diskOf({ id, path, pinsOf: member })
         this.#disks = [...this.#disks.filter((each) => each !== known), disk]
         await this.#save()
@@ -371,6 +364,46 @@ export class Disks implements Part {
       await this.#open(this.#disks.find(({ listed }) => listed.pinsOf === member)!)
       this.#reportVersion()
     })
+  }
+
+  async #markPinStore(member: string, path: string): Promise<string> {
+    const owner = { peerId: this.#init.peerId!, pinsOf: member }
+    if (this.#components.spawn === undefined) return markPinStore(path, owner)
+    const remote = await this.#startProcess(member, path, {})
+    return remote.call('mark', owner).finally(() => remote.end())
+  }
+
+  /** @throws UNAVAILABLE if the disk doesn't respond, or its previous process has not exited */
+  async #startProcess(
+    member: string,
+    path: string,
+    hooks: Partial<OpenDiskComponents>,
+  ): Promise<StoreProcess> {
+    if (this.#isStuck(member)) throw this.#processes.get(member)!.problem()
+    const remote = new StoreProcess(
+      {
+        ...hooks,
+        log: this.#components.log,
+        sequence: this.#sequence,
+        spawn: this.#components.spawn!,
+        onCorruptTable: (table) => this.noteCorruptTable(table),
+        onFailure: () => this.checkSoon(),
+      },
+      { path, hangAfterMs: this.#init.hangAfterMs },
+    )
+    this.#processes.set(member, remote)
+    await remote.start(this.#checkMs)
+    return remote
+  }
+
+  /** Checks whether a pin store's process was killed but is still there, because its disk hangs. */
+  #isStuck(member: string | undefined): boolean {
+    const remote = member === undefined ? undefined : this.#processes.get(member)
+    return remote?.problem() !== undefined && !remote.hasExited
+  }
+
+  get #checkMs(): number {
+    return this.#init.checkMs ?? CHECK_MS
   }
 
   /** Removes the pin store of a disk that has left the machine. Nothing on that disk is changed. */
@@ -419,7 +452,7 @@ export class Disks implements Part {
   async stop(): Promise<void> {
     await this.#watcher.stop()
     await this.#changing.close()
-    for (const { opened, closing } of this.#disks) await (opened ? closeDisk(opened) : closing)
+    for (const { opened, closing } of this.#disks) await (opened ? opened.close() : closing)
     await this.#components.errors?.save()
   }
 
@@ -624,7 +657,8 @@ export class Disks implements Part {
   /** Returns the total size, in bytes, of the volumes on all open disks. */
   async volumeBytes(): Promise<number> {
     let bytes = 0
-    for (const { opened } of this.#disks) bytes += (await opened?.store.volumeBytes()) ?? 0
+    for (const { opened } of this.#disks)
+      bytes += (await opened?.store.volumeBytes().catch(unlessUnavailable)) ?? 0
     return bytes
   }
 
@@ -653,7 +687,8 @@ export class Disks implements Part {
     const path = this.#list.pathOf(listed)
     const errors = opened && this.#components.errors?.of(opened)?.count
     const drive = {
-      ...this.#sensors.stateOf(path),
+      // The member of a pin store's disk reads its sensors.
+      ...(listed.pinsOf ? NO_READINGS : this.#sensors.stateOf(path)),
       ...(opened?.hardware && { hardware: opened.hardware }),
       ...(errors && { errors }),
     }
@@ -879,10 +914,9 @@ export class Disks implements Part {
     if (opened.hasLatePut || this.#faults().some((fault) => !faults.includes(fault))) return false
     this.#assertErasable(disk, opened, uncopied)
     await this.#remove(disk)
-    await closeDisk(opened)
     const reason = 'every chunk was read from another disk'
     this.#components.log.info({ disk: path, reason }, 'erasing a retired disk')
-    await eraseDisk(path)
+    await opened.close({ erases: true })
     return true
   }
 
@@ -1016,74 +1050,41 @@ export class Disks implements Part {
   }
 
   async #open(disk: Disk, acceptsLoss = false): Promise<void> {
-    const { listed } = disk
+    const { listed, stalls } = disk
     const { pinsOf } = listed
-    const { log, onCorruption } = this.#components
-    const { reserveBytes, repair, capacityBytes, layout, peerId } = this.#init
-    const path = this.#list.pathOf(listed)
-    let pool: PoolGuard | undefined
+    const { log, onCorruption, spawn } = this.#components
+    const { reserveBytes, repair, layout, peerId, paths } = this.#init
+    const capacityBytes = (isInDataDir(listed) ? this.#init : listed).capacityBytes ?? 0
+    const components: OpenDiskComponents = {
+      log,
+      stalls,
+      sequence: this.#sequence,
+      onDiskError: (place: string, digest?: Digest) =>
+        this.#noteError(disk, { place, ...(digest && { digest: digestHex(digest) }) }),
+      ...(onCorruption && { onCorruption }),
+      ...(pinsOf && { shared: (bytes: number) => this.spaceBeside(pinsOf, bytes) }),
+    }
+    const init: OpenDiskInit = {
+      listed,
+      path: this.#list.pathOf(listed),
+      root: paths.root,
+      rootDevice: this.#rootDevice,
+      peerId,
+      acceptsLoss,
+      store: { reserveBytes, repair, layout, capacityBytes },
+    }
     try {
-      pool = await this.#inspectPool(path, acceptsLoss)
-      if (!isInDataDir(listed) && (await readMarker(path))?.id !== listed.id) {
-        const marker = await markerFileOf(path)
-          .read()
-          .catch(() => undefined)
-        if (marker?.isCorrupt)
-          throw lostMarkerError(path, { id: listed.id ?? '', ...(peerId && { peerId }) })
-        throw new DpsError('NOT_FOUND', `the disk holding ${path} is missing`, {
-          hint: `mount it. If it is mounted elsewhere, run: dps-node recover DIR; if it is permanently lost, run: dps-node disk retire ${shellWord(path)}`,
-        })
-      }
-      // Don't start a new store where the data directory used to be mounted.
-      const isUnmounted = (await deviceOf(this.#init.paths.root)) !== this.#rootDevice
-      if (isUnmounted && (await readMarker(path)) === undefined)
-        throw new DpsError('NOT_FOUND', `the disk holding ${path} is missing`, {
-          hint: 'mount it, and restart the node',
-        })
-      const { exposure } = await this.#probe(listed)
-      const label = await labelOf(await drivesOf(path))
-      const onDiskError = (place: string, digest?: Digest) =>
-        this.#noteError(disk, { place, ...(digest && { digest: digestHex(digest) }) })
-      const store = new LevelChunkStore(
-        { log, stalls: disk.stalls, onDiskError, ...(onCorruption && { onCorruption }) },
-        {
-          path,
-          reserveBytes,
-          repair,
-          layout,
-          ...(!isInDataDir(listed) && {
-            scratch: join(this.#init.paths.root, `read-only-${listed.id}`),
-          }),
-          capacityBytes: isInDataDir(listed) ? capacityBytes : (listed.capacityBytes ?? 0),
-          isOwn: isInDataDir(listed),
-          sequence: this.#sequence,
-          // The disk's member keeps the ballast.
-          ...(pinsOf && {
-            ballastBytes: 0,
-            shared: (bytes: number) => this.spaceBeside(pinsOf, bytes),
-          }),
-        },
-      )
-      await pool?.start()
-      if (pool?.warning !== undefined) log.warn(pool.warning)
-      await store.start()
-      const { id = '' } = (await readMarker(path)) ?? {}
+      const open =
+        pinsOf && spawn
+          ? await this.#openInProcess(disk, components, init)
+          : { ...(await openDisk(components, init)), ofPins: pinsOf ? stalls : undefined }
       // Remember the id. From now on, a different id means that the disk was emptied or replaced.
-      listed.id ??= id
-      const ofPins = pinsOf === undefined ? undefined : disk.stalls
-      const joined = { store, takesNew: true, ofPins }
-      disk.opened = Object.assign(joined, {
-        id,
-        ...label,
-        exposure,
-        pool,
-        reportedLosses: 0,
-        leave: this.chunks.add(joined),
-      })
+      listed.id ??= open.id
+      const joined = { ...open, takesNew: true, reportedLosses: 0 }
+      disk.opened = Object.assign(joined, { leave: this.chunks.add(joined) })
       disk.problem = undefined
       for (const error of disk.earlyErrors?.splice(0) ?? []) this.#noteError(disk, error)
     } catch (error) {
-      await pool?.stop()
       const problem = toDpsError(error)
       // Log only the first time, because the disk is retried every few seconds.
       if (problem.code === 'NOT_FOUND' && disk.problem?.code !== 'NOT_FOUND')
@@ -1092,44 +1093,22 @@ export class Disks implements Part {
     }
   }
 
-  /**
-   * Checks a disk's pool and returns its guard, if it needs one.
-   *
-   * @throws NOT_FOUND if part of the pool is missing, so that the disk is treated as not mounted
-   */
-  async #inspectPool(folder: string, acceptsLoss: boolean): Promise<PoolGuard | undefined> {
-    const { paths } = this.#init
+  async #openInProcess(disk: Disk, components: OpenDiskComponents, init: OpenDiskInit) {
+    // A missing disk is not worth a process.
+    await withDeadline(this.#checkMs, init.path, () => requireMarker(init))
+    if (disk.retry !== undefined && now() < disk.retry.atMs) throw disk.problem
+    let remote: StoreProcess | undefined
     try {
-      return await PoolGuard.inspect({
-        folder,
-        kind: DISK,
-        dataDir: paths.root,
-        acceptsLoss,
-      })
-    } catch (cause) {
-      const { code, message, hint } = toDpsError(cause)
-      if (code !== 'UNAVAILABLE' || hint === undefined) throw cause
-      throw new DpsError('NOT_FOUND', message, { hint })
+      remote = await this.#startProcess(disk.listed.pinsOf!, init.path, components)
+      const open = await openRemoteDisk(remote, components, init)
+      disk.retry = undefined
+      return { ...open, ofPins: remote }
+    } catch (error) {
+      await remote?.end()
+      const delayMs = Math.min(RETRY_MS_MAX, 2 * (disk.retry?.delayMs ?? this.#checkMs / 4))
+      disk.retry = { atMs: now() + delayMs, delayMs }
+      throw error
     }
-  }
-
-  /**
-   * Probes a disk's file system, unless it is the same as that of the data directory.
-   *
-   * @throws FAILED_PRECONDITION if the file system can't hold databases
-   */
-  async #probe(listed: ListedDisk): Promise<ProbeResult> {
-    const path = this.#list.pathOf(listed)
-    // The data directory was probed when it was locked, but its `disk` folder may be a mount point
-    // or a link to another file system.
-    const isProbed =
-      isInDataDir(listed) && (await deviceOf(path)) === (await deviceOf(this.#init.paths.root))
-    if (isProbed) return { exposure: undefined }
-    // Opening the store does both of these anyway. Doing them first lets the probe produce a result
-    // on a full disk.
-    if (!(await isReadOnly(path))) await releaseBallast(path)
-    await makePrivate(path)
-    return await probeFileSystem(path)
   }
 
   async #check(): Promise<void> {
@@ -1152,34 +1131,22 @@ export class Disks implements Part {
    * @returns undefined if the disk is not responding
    */
   async #checkMarker(disk: Disk): Promise<DiskCheck | undefined> {
-    const { stalls } = disk
+    const { listed, opened, stalls } = disk
     // Don't start another call while one is pending, because each hung call blocks a thread.
     if (disk.pendingCheck !== undefined || stalls.problem() !== undefined) return undefined
+    if (this.#isStuck(listed.pinsOf)) return undefined
     const read = async () => {
-      await stalls.probe()
-      disk.isReadOnly = await stalls.track(isOnReadOnlyMount(this.#list.pathOf(disk.listed)))
-      return { id: await stalls.track(this.#pollMarker(disk)) }
+      // A probe blocks like a write, so that of a pin store is left to its process.
+      if (opened === undefined && !(listed.pinsOf && this.#components.spawn)) await stalls.probe()
+      const found = await (opened?.check() ?? checkFolder(this.#list.pathOf(listed), stalls))
+      disk.isReadOnly = found.isReadOnly ?? false
+      return found
     }
     const pendingCheck = read().finally(() => {
       disk.pendingCheck = undefined
     })
     disk.pendingCheck = pendingCheck
-    return withDeadline(this.#init.checkMs ?? CHECK_MS, 'a disk', () => pendingCheck).catch(
-      () => undefined,
-    )
-  }
-
-  /** Returns the id in a disk's marker, and repairs the marker if it belongs to the open disk. */
-  async #pollMarker(disk: Disk): Promise<string | undefined> {
-    if (await disk.opened?.pool?.problem()) return undefined
-    const file = markerFileOf(this.#list.pathOf(disk.listed))
-    const { value, repair } = (await file.read().catch(() => undefined)) ?? {}
-    if (value === undefined || value.id !== disk.opened?.id) return value?.id
-    // Don't create files, because a recreated marker would hide that the disk is being emptied.
-    const warning = await repair?.({ createsFiles: false })
-    if (warning !== undefined && warning !== disk.markerWarning) this.#components.log.warn(warning)
-    disk.markerWarning = warning
-    return value.id
+    return withDeadline(this.#checkMs, 'a disk', () => pendingCheck).catch(() => undefined)
   }
 
   async #closeBroken(disk: Disk, opened: Opened, found: DiskCheck | undefined): Promise<void> {
@@ -1191,7 +1158,8 @@ export class Disks implements Part {
     const hasOther = this.#own.some((each) => each !== disk && !each.stalls.problem())
     const problem = hasOther ? store.problem() : undefined
     const isReadOnlyDisk = async () =>
-      problem instanceof ReadOnlyError || (found !== undefined && isReadOnly(path))
+      problem instanceof ReadOnlyError ||
+      (found !== undefined && (disk.listed.pinsOf ? found.isReadOnly : isReadOnly(path)))
     const isBroken =
       problem !== undefined && problem.code !== 'RESOURCE_EXHAUSTED' && !(await isReadOnlyDisk())
     if (!isEmptied && !isBroken) return
@@ -1205,7 +1173,7 @@ export class Disks implements Part {
     const closed = () => {
       disk.closing = undefined
     }
-    disk.closing = closeDisk(opened).then(closed, closed)
+    disk.closing = opened.close().then(closed, closed)
     if (disk.stalls.problem() === undefined) await disk.closing
   }
 
@@ -1258,10 +1226,6 @@ export interface RetireProgress {
   hasLeftPins?: boolean
 }
 
-async function closeDisk({ store, pool }: Opened): Promise<void> {
-  await store.stop().finally(() => pool?.stop())
-}
-
 async function refuseUnknownSize(path: string): Promise<void> {
   // `markDisk` reports a folder that is missing or can't be read.
   const space = await fileSystemSpace(path).catch(() => undefined)
@@ -1290,13 +1254,6 @@ function lateAnswer({ pendingCheck, stalls }: Disk) {
 
 function hasNewCorruption({ store, reportedLosses }: Opened): boolean {
   return store.losses > reportedLosses
-}
-
-function deviceOf(path: string): Promise<number | undefined> {
-  return stat(path).then(
-    ({ dev }) => dev,
-    () => undefined,
-  )
 }
 
 function unlessUnavailable(error: unknown): undefined {
