@@ -7,6 +7,7 @@ import { cidOf } from '../../src/content/index.js'
 import { Verifier, type VerifierComponents } from '../../src/healing/checks/verifier.js'
 import { silentLog } from '../../src/observability/index.js'
 import { type CapacityInput, withPins } from '../../src/protected-disks/capacity.js'
+import { markFolder } from '../../src/protected-disks/disk-folder.js'
 import {
   type PinDisk,
   PinStores,
@@ -19,7 +20,7 @@ import { DataDir, type DiskGroup, type Disks, relistDisks } from '../../src/stor
 import { JoinedChunkStore, type JoinedDisk } from '../../src/store/multi-disk/joined-chunk-store.js'
 import { all, randomChunk } from '../support/chunk-store-suite.js'
 import { MIB } from '../support/data.js'
-import { tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { OWNER, openDisks } from './disks-support.js'
 
 /** A host with two pin stores. */
@@ -269,6 +270,37 @@ test('pin stores: one that was emptied while open stops answering for its chunks
   }
   expect(await store.has(digests)).not.toContain(true)
   await pinSome(disks)
+})
+
+test('pin stores: an emptied one is replaced without waiting for the next pin', async () => {
+  const [disks, folder] = [await openDisks(tempDir()), tempDir()]
+  await markFolder(folder, OWNER.peerId)
+  await disks.openPinStore('member', join(folder, 'pins'), { creates: true })
+  const [before] = disks.pinStores()
+  const components = {
+    disks,
+    log: silentLog,
+    protectedDisks: () => [{ peerId: 'member', path: folder, state: 'ok', usedBytes: 0 }],
+    // Every record of this state is the feature level 4.
+    state: async () => ({ get: () => ({ record: () => 4 }) }),
+    onMembersChange: () => () => {},
+  }
+  const { worker } = new PinStores(components as unknown as PinStoresComponents, {
+    peerId: OWNER.peerId,
+    isOffline: false,
+  })
+  const open = vi.spyOn(disks, 'openPinStore')
+  worker.start()
+  cleanUp(() => worker.stop())
+  await eventually(
+    'the first pass has ended',
+    () => open.mock.settledResults[0]?.type === 'fulfilled',
+  )
+  await rm(before!.path, { recursive: true })
+  disks.watch(async () => {})
+  await eventually('the store is replaced', () =>
+    disks.pinStores().some(({ id, isOpen }) => isOpen && id !== before!.id),
+  )
 })
 
 test('pin stores: the drive keeps its headroom, and the space to repair the fullest other disk', () => {

@@ -112,7 +112,8 @@ export interface StoreMessage {
 export interface SentError extends Pick<DpsError, 'code' | 'message' | 'exitCode'> {
   reason: DpsError['reason']
   hint: string | undefined
-  cause: Error | undefined
+  /** The message of the original error. */
+  cause: string | undefined
   isReadOnly: boolean
 }
 
@@ -125,7 +126,7 @@ export function toSentError(thrown: unknown): SentError {
     exitCode,
     reason,
     hint,
-    cause: cause instanceof Error ? new Error(cause.message) : undefined,
+    cause: cause instanceof Error ? cause.message : undefined,
     isReadOnly: thrown instanceof ReadOnlyError,
   }
 }
