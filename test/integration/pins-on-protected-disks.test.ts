@@ -196,21 +196,24 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     await protect()
     const [small, film] = [await fileOf(MIB, 98), await fileOf(60 * MIB, 99)]
     const before = await publish(server, [small])
-    // The film fits into the same run, so it goes to this disk, whether or not it has begun.
+    // The film fits into the same run, so all of it is meant for this disk.
     const hung = fullestOf(disks)
     const publishing = server.ok(['publish', '-Q', film], PATIENT)
-    await eventually('the film is being stored', () => pinBytes(hung) > 8 * MIB, PATIENT)
+    await eventually('the film is being stored', () => pinBytes(hung) > 8 * MIB, {
+      ...PATIENT,
+      everyMs: 5,
+    })
     const resume = hung.hang()
     const files = new Files()
     await files.put(server, MIB)
     await files.check(server)
     await untilStatus(server, /Health +problems/)
     const cid = (await publishing).stdout.trim()
-    await expectContent(server, cid, film)
     expect(openFilesOf(server.pid).filter((path) => path.includes('/pins/'))).toEqual([])
     resume()
     await untilStatus(server, PROTECTED)
     await expectContent(server, before.cid, small)
+    await expectContent(server, cid, film)
   })
 
   test('with one data disk, a published file still gets a copy on each disk', async () => {
