@@ -42,12 +42,12 @@ export const cat: CliCommand = async (context, [given], options) => {
     const rest: Opener = (client, range) => client.downloadPath(target, { ...range, ...same })
     return toStdout(context, resuming(node, range, rest, first))
   }
+  const flags = [
+    ...(offset > 0 ? [`--offset ${offset}`] : []),
+    ...(length === undefined ? [] : [`--length ${length}`]),
+  ]
   await readTarget(context, target, {
-    command: [
-      'cat',
-      ...(offset > 0 ? ['--offset', `${offset}`] : []),
-      ...(length === undefined ? [] : ['--length', `${length}`]),
-    ],
+    hintFor: (other) => [`run: dps-node cat ${other}`, ...flags].join(' '),
     async withNode({ cid, names }) {
       const { client, node } = await connect()
       if (length === 0) return

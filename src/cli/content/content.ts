@@ -61,7 +61,7 @@ export const ls: CliCommand = async (context, [given = '/'], options) => {
     return
   }
   await readTarget(context, await parseAnyTarget(String(given)), {
-    command: long ? ['ls', '-l'] : ['ls'],
+    hintFor: (other) => (long ? `run: dps-node ls -l ${other}` : `run: dps-node ls ${other}`),
     async withNode(target) {
       const { client } = await context.node()
       const request = { cid: target.ref, timeoutMs: context.settings.get.timeoutMs }
@@ -175,7 +175,7 @@ export const stat: CliCommand = async (context, [given], options) => {
     return
   }
   await readTarget(context, await parseAnyTarget(String(given)), {
-    command: ['stat'],
+    hintFor: (other) => `run: dps-node stat ${other}`,
     async withNode(target) {
       const { client } = await context.node()
       context.progress.waiting(lookingFor(target.cid))

@@ -29,15 +29,15 @@ export function noteOlder(context: CommandContext, version: NameVersion): void {
   context.note(getHint(version, separateName(version)))
 }
 
-/**
- * Like {@link getError}, for a command that only reads.
- *
- * @param command the name of the command, followed by its options
- */
-export function readError(error: unknown, version: NameVersion, command: string[]): unknown {
+/** Like {@link getError}, for a command that only reads. See `TargetReading.hintFor`. */
+export function readError(
+  error: unknown,
+  version: NameVersion,
+  hintFor: (target: string) => string,
+): unknown {
   if (version.older === undefined || !isUnfetchable(error)) return error
-  const words = [command[0]!, olderTarget(version), ...command.slice(1)].map(shellWord)
-  return unfetchable(error, version, `to read that version, run: dps-node ${words.join(' ')}`)
+  const hint = `to read that version, ${hintFor(shellWord(olderTarget(version)))}`
+  return unfetchable(error, version, hint)
 }
 
 /** Like {@link getError}, for a `pin add` that could not start following a name. */

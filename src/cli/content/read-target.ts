@@ -6,8 +6,8 @@ import type { NamedTarget, Target } from '../api/target.js'
 
 /** How one command reads its target. */
 export interface TargetReading<T> {
-  /** The command and its options, for the hint that repeats it with an older version. */
-  command: string[]
+  /** Returns `run: …` with the same command for another target, which is already quoted. */
+  hintFor(target: string): string
   withNode(target: Target): Promise<T>
   /** @param peer the peer that has resolved the name, if any */
   withPeer(target: Target, peer: TemporaryPeer | undefined): Promise<T>
@@ -31,6 +31,6 @@ export async function readTarget<T>(
   const { resolveNamed } = await import('../api/named-target.js')
   const { version, peer } = await resolveNamed(context, given)
   return await read(version.target, peer).catch(async (error) => {
-    throw (await import('./older-version.js')).readError(error, version, reading.command)
+    throw (await import('./older-version.js')).readError(error, version, reading.hintFor)
   })
 }

@@ -417,7 +417,7 @@ test('everyday commands work for a user with one folder, and none needs more acc
   await ok('put -r trip /photos/')
   await run('history seal')
   await ok('put b /photos/trip/day/a')
-  expect(await ok('stat /photos')).toMatch(/^Entries +[1-9]/m)
+  expect(await ok('stat /photos')).toMatch(/^Entries\W+1$/m)
   expect(await ok('stat /')).not.toContain('Entries')
 
   await ok('get /photos/trip/day/a')
