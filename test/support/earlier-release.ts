@@ -1,6 +1,6 @@
 /** Builds a released version from the history of this clone. */
 import { execFile, spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ROOT } from './processes.js'
@@ -16,12 +16,21 @@ export function hasRelease(version: Release): boolean {
 /** Installs the release with its own packages, keeps it for later runs, and returns its program. */
 export async function buildRelease(version: Release): Promise<string> {
   const run = promisify(execFile)
-  const cwd = join(ROOT, 'node_modules', '.cache', `release-${version}`)
-  if (!existsSync(join(cwd, 'dist', 'node.cjs'))) {
-    mkdirSync(cwd, { recursive: true })
-    await run('git', ['archive', '--output', join(cwd, 'tar'), COMMITS[version]], { cwd: ROOT })
-    await run('tar', ['-xf', 'tar'], { cwd })
-    await run('npm', ['ci', '--no-audit', '--no-fund'], { cwd })
+  const cache = join(ROOT, 'node_modules', '.cache')
+  const folder = join(cache, `built-${version}`)
+  if (!existsSync(folder)) {
+    mkdirSync(cache, { recursive: true })
+    // Several test files may build the same release at once, so each uses a folder of its own.
+    const cwd = mkdtempSync(`${folder}-`)
+    try {
+      await run('git', ['archive', '--output', join(cwd, 'tar'), COMMITS[version]], { cwd: ROOT })
+      await run('tar', ['-xf', 'tar'], { cwd })
+      await run('npm', ['ci', '--no-audit', '--no-fund'], { cwd })
+      renameSync(cwd, folder)
+    } catch (error) {
+      rmSync(cwd, { recursive: true, force: true })
+      if (!existsSync(folder)) throw error
+    }
   }
-  return join(cwd, 'bin', 'dps-node.cjs')
+  return join(folder, 'bin', 'dps-node.cjs')
 }
