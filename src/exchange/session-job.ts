@@ -87,7 +87,8 @@ export class Job {
   readonly sizeBytes: number | undefined
   readonly sizeMaxBytes: number
   readonly holders: readonly SessionPeer[]
-  readonly countedBytes: number
+  /** It may change only while no request is in flight. */
+  countedBytes: number
   readonly into: Uint8Array | undefined
   readonly offer: Offer | undefined
   readonly hasFallback: boolean

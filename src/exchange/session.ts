@@ -316,6 +316,9 @@ export class FetchSession {
     const now = performance.now()
     for (let at = 0; at < this.#queue.length; ) {
       const job = this.#queue[at]!
+      // The files of a folder are queued when the last block was its large manifest. With that
+      // guess, the window would shrink to one of their tiny manifests per round trip.
+      job.countedBytes = job.sizeBytes ?? Math.min(this.#guessedBytes, job.sizeMaxBytes)
       const peer = this.#choose(job, now)
       if (peer === undefined) {
         at++

@@ -116,6 +116,17 @@ test('session: after a small block of unknown size, many of them are requested a
   expect(most).toBeGreaterThan(8)
 })
 
+test('session: blocks of unknown size that were queued after a large one are not counted as large', async () => {
+  const { client, peers } = await swarm(1)
+  const { peerId, store } = peers[0]!
+  const cids = chunksOf(100, 100).map(({ bytes }) => store.add(bytes))
+  const from = session(client, [peerId])
+  await from.fetch({ cid: store.add(patterned(512 * KIB)) })
+  const retrieve = vi.spyOn(client, 'retrieve')
+  await Promise.all(cids.map((cid) => from.fetch({ cid })))
+  expect(retrieve.mock.lastCall![3]).toMatchObject({ expectedBytes: 100 })
+})
+
 test('session: chunks missing from one provider are fetched from the other', async () => {
   const { client, peers } = await swarm(2)
   const chunks = chunksOf(30, 64 * KIB)
