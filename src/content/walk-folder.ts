@@ -4,6 +4,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { digestKey, digestOf } from './cid.js'
 import type { DirectoryEntry, LoadManifest } from './manifest.js'
+import { DirectoryReadAhead } from './read-ahead.js'
 import { directoryEntries, openRoot, type RootInfo } from './walk.js'
 
 /**
@@ -138,6 +139,23 @@ export async function* walkFolder(
       count(known)
       yield { entry, folder, isRepeated: true }
     }
+  }
+}
+
+/**
+ * Like {@link walkFolder}, for manifests that may come from peers. It loads many directories
+ * concurrently, and none of its loads outlasts the walk.
+ */
+export async function* walkRemoteFolder(
+  cid: CID,
+  load: LoadManifest,
+  options: WalkFolderOptions = {},
+): AsyncGenerator<WalkedEntry, void, undefined> {
+  const ahead = new DirectoryReadAhead(load, options.signal)
+  try {
+    yield* walkFolder(cid, ahead.load, options)
+  } finally {
+    await ahead.close()
   }
 }
 

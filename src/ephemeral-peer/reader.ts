@@ -18,7 +18,7 @@ import {
   openRoot,
   type RootInfo,
   type SlabPool,
-  walkFolder,
+  walkRemoteFolder,
 } from '../content/index.js'
 import type { FetchSession, Offer } from '../exchange/index.js'
 import { allSettledOrThrow, type BlockRef, fetchInRuns, wrongFileHash } from '../read/index.js'
@@ -105,7 +105,7 @@ export class TemporaryReader {
    */
   async checkFolder(folder: CID, maxEntries: number): Promise<void> {
     const { signal } = this.#components
-    for await (const _ of walkFolder(folder, this.#load, { maxEntries, signal }));
+    for await (const _ of walkRemoteFolder(folder, this.#load, { maxEntries, signal }));
   }
 
   /** Lists a folder's entries, sorted bytewise by name. */
@@ -197,13 +197,17 @@ export class TemporaryReader {
     }
   }
 
-  readonly #load: LoadManifest = (cid) => this.#block(cid)
+  readonly #load: LoadManifest = (cid, options) => this.#block(cid, undefined, options?.signal)
 
   /**
    * Loads a manifest or a small chunk, and caches it in memory for other fetchers and later calls.
    */
-  async #block(cid: CID, sizeBytes?: number): Promise<Uint8Array> {
-    const { offer, blocks, signal } = this.#components
+  async #block(
+    cid: CID,
+    sizeBytes?: number,
+    signal = this.#components.signal,
+  ): Promise<Uint8Array> {
+    const { offer, blocks } = this.#components
     const kept = blocks.kept(digestOf(cid))
     if (kept !== undefined && kept.length === (sizeBytes ?? kept.length)) return kept
     if (kept !== undefined)

@@ -1,0 +1,84 @@
+import { setImmediate } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import {
+  DirectoryTreeBuilder,
+  digestKey,
+  digestOf,
+  type LoadManifest,
+  walkFolder,
+  walkRemoteFolder,
+} from '../../src/content/index.js'
+import { Blocks, codeOfAsync, collect } from './support.js'
+
+/** Builds a folder of `count` different folders, each with a subfolder of `links` long symlinks. */
+async function tree(count: number, links = 1) {
+  const blocks = new Blocks()
+  const root = new DirectoryTreeBuilder(blocks.emit)
+  const leaves = []
+  for (let i = 0; i < count; i++) {
+    const leaf = new DirectoryTreeBuilder(blocks.emit)
+    const target = `${i}`.padEnd(4000, 'x')
+    for (let j = 0; j < links; j++)
+      await leaf.add({ name: `${1000 + j}`, kind: 'symlink', target, sizeBytes: 0 })
+    leaves.push(await leaf.finish())
+    const middle = new DirectoryTreeBuilder(blocks.emit)
+    for (const name of ['a', 'again']) await middle.add({ name, kind: 'directory', ...leaves[i]! })
+    await root.add({ name: `${1000 + i}`, kind: 'directory', ...(await middle.finish()) })
+  }
+  return { blocks, leaves, cid: (await root.finish()).cid }
+}
+
+/** Loads each block once from a distant peer, which responds to all requests in a round trip. */
+function distant(blocks: Blocks) {
+  const stored = new Set<string>()
+  let trip: Promise<void> | undefined
+  const peer = { trips: 0, running: 0, stored }
+  const load: LoadManifest = async (cid) => {
+    if (!stored.has(`${cid}`)) {
+      peer.running++
+      trip ??= setImmediate().then(() => {
+        peer.trips++
+        trip = undefined
+      })
+      await trip
+      peer.running--
+      stored.add(`${cid}`)
+    }
+    return blocks.load(cid)
+  }
+  return { peer, load }
+}
+
+test('read-ahead: a walk yields the same entries, without a round trip for each directory', async () => {
+  const { blocks, cid } = await tree(200)
+  const { peer, load } = distant(blocks)
+  const expected = await collect(walkFolder(cid, blocks.load))
+  expect(await collect(walkRemoteFolder(cid, load))).toEqual(expected)
+  expect(peer.trips).toBeLessThan(40)
+})
+
+test('read-ahead: it stops while the walk is paused', async () => {
+  const { blocks, cid } = await tree(100, 50)
+  const { peer, load } = distant(blocks)
+  const walk = walkRemoteFolder(cid, load)
+  await walk.next()
+  while (peer.running > 0) await setImmediate()
+  expect(peer.stored.size).toBeLessThan(blocks.map.size - 20)
+  await walk.return()
+})
+
+test('read-ahead: a missing directory fails the walk when it gets there, and no load is left', async () => {
+  const { blocks, leaves, cid } = await tree(200)
+  blocks.map.delete(digestKey(digestOf(leaves[5]!.cid)))
+  const { peer, load } = distant(blocks)
+  let last = ''
+  const walk = async () => {
+    for await (const { folder, entry } of walkRemoteFolder(cid, load)) last = folder + entry.name
+  }
+  await codeOfAsync(walk(), 'NOT_FOUND')
+  expect([last, peer.running]).toEqual(['1004', 0])
+
+  const early = distant(blocks)
+  for await (const _ of walkRemoteFolder(cid, early.load)) break
+  expect(early.peer.running).toBe(0)
+})
