@@ -53,7 +53,7 @@ export async function getNamed(
         : outcome.saved?.written.leftOut.some(({ hasFailed }) => hasFailed)
     const mayRetry = mayHaveMoved && tried < VERSIONS_MAX && options.output !== '-'
     const saved = 'saved' in outcome ? outcome.saved : undefined
-    if (output && saved?.summary.path === output) await folders.note(output)
+    if (saved !== undefined) await folders.note(saved.summary.path)
     const report = () => {
       const summary = { ...saved!.summary, name: versionJson(version) }
       const code = reportSaved(context, saved!.written, summary, version.target)

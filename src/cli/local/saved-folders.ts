@@ -1,6 +1,6 @@
 /**
- * Remembers the folders that `get -o FOLDER` has created for a name, so that the same command with
- * `--force` updates them. For any other existing folder, `-o` means "inside".
+ * Remembers the folders in which `get` has saved a name, so that `-o FOLDER --force` updates
+ * them. For any other existing folder, `-o` means "inside".
  */
 import { createHash } from 'node:crypto'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
