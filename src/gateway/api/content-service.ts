@@ -62,8 +62,9 @@ export function contentService(
   const publishPaths = (
     request: PublishPathsRequest,
     filter: { hidden: boolean } | { unfiltered: true },
-    { options }: ApiCall,
+    call: ApiCall,
   ) => {
+    call.subject = request.options?.label ?? ''
     const events = files.publishPaths(
       sourcesFromWire(request),
       {
@@ -72,7 +73,7 @@ export function contentService(
         recursive: request.recursive,
         ...(request.progressHz > 0 && { total: true }),
       },
-      options,
+      call.options,
     )
     const throttled = throttleProgress(events, request.progressHz)
     return request.batches ? publishBatches(throttled) : map(throttled, eventToWire)
@@ -104,6 +105,7 @@ export function contentService(
       run(request, call) {
         const entries = request.entries.map(entryFromWire)
         const options = publishOptionsFromWire(request.options)
+        call.subject = options.label ?? ''
         return map(files.publishDirectory(entries, options, call.options), eventToWire)
       },
     },
@@ -182,6 +184,7 @@ export function contentService(
         if (follow !== undefined) {
           if (cid !== '' || policy !== '' || ttlMs > 0)
             throw new DpsError('INVALID_ARGUMENT', 'follow: it excludes cid, policy and ttl_ms')
+          call.subject = follow.label
           const events = files.follow({ ...follow, name, timeoutMs, maxEntries }, call.options)
           return map(throttleProgress(events, progressHz), eventToWire)
         }
@@ -205,7 +208,10 @@ export function contentService(
     pinRemove: {
       verb: 'manage',
       async run({ cid, label, publisher }, call) {
-        if (label !== '') return await files.unpinName({ label, publisher }, call.options)
+        if (label !== '') {
+          call.subject = label
+          return await files.unpinName({ label, publisher }, call.options)
+        }
         const root = parseCid(cid)
         const wasClusters = await pins.remove(root, call.options)
         try {

@@ -89,6 +89,7 @@ async function upload(
   allowOnly(query, UPLOAD_PARAMETERS)
   const progressHz = parseCount(query.get('progressHz'), 'progressHz') ?? 0
   const options = uploadOptions(query)
+  call.subject = options.label ?? ''
   await transfer.receive(
     http,
     call,
