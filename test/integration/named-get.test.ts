@@ -91,6 +91,11 @@ test('named get: other commands read the newest version or refuse, until the nam
   expect((await alone.run('get', ticket, '-o', 'copy', '--force')).code).toBe(0)
   expect(hashesBelow(join(alone.cwd, 'copy'))).toEqual(hashesBelow(site.path))
   expect((await alone.run('get', ticket, '-o', 'other', '--force')).code).toBe(2)
+  // So it does for a download that was saved under the ticket's name.
+  expect((await alone.run('get', ticket, '-o', 'other')).code).toBe(0)
+  writeFiles(alone.cwd, { 'other/site/posts/one': 'edited' })
+  expect((await alone.run('get', ticket, '-o', 'other/site', '--force')).code).toBe(0)
+  expect(hashesBelow(join(alone.cwd, 'other/site'))).toEqual(hashesBelow(site.path))
   expect((await withNode.run('ls', ticket)).stdout).toContain('posts/')
   for (const path of [ticket, `${ticket}/posts/one`]) {
     const outputOf = async (reader: typeof alone, ...args: string[]) => {
@@ -170,4 +175,25 @@ test('named get: running it again repairs an interrupted update', async () => {
   await site.publish()
   expect((await reader.run('get', ticket, '--force')).code).toBe(0)
   expect(hashesBelow(reader.site)).toEqual(hashesBelow(site.path))
+})
+
+test('named get: a label on another member is a separate name, and its changes are audited', async () => {
+  const [server, spare] = await Promise.all([spawnNode(), spawnNode()])
+  const site = namedSite(server)
+  site.write({ index: 'one' })
+  const publish = async (node: typeof server) =>
+    (await node.ok(['publish', '-r', site.path, '--as', 'blog'])).stderr
+  const note = 'belongs to this machine, not to the cluster'
+  expect(await publish(server)).not.toContain(note)
+  const [token] = /dpsjoin1\S+/.exec((await server.ok(['cluster', 'invite'])).stdout)!
+  await spare.ok(['cluster', 'join', token])
+  expect(await publish(spare)).toContain(note)
+  expect(await publish(spare)).not.toContain(note)
+
+  await spare.ok(['pin', 'rm', 'blog'])
+  expect((await server.ok(['pin', 'ls'])).stdout).toContain('as blog  (published')
+  await eventually('the audit log', async () => {
+    const { stdout } = await spare.ok(['audit'])
+    return /publish .* blog +OK/.test(stdout) && /pin remove +blog +OK/.test(stdout)
+  })
 })

@@ -181,6 +181,14 @@ export const publish: CliCommand = async (context, [given], options) => {
         : "note: there is no ticket, because other peers can't reach this node",
     )
   }
+  const isNewName = report.named?.version === 1 && !report.named.isUnchanged
+  if (isNewName && report.isForPeople) {
+    const status = connection.client.cluster.clusterStatus({}, { signal: context.signal })
+    if (await status.then(({ members }) => members.length > 1).catch(() => false))
+      context.noteAsIs(
+        'note: this new name belongs to this machine, not to the cluster. The same label on another machine is a separate name with its own ticket',
+      )
+  }
   return report.finish()
 }
 
