@@ -210,12 +210,12 @@ export class PinStores {
     const groups = await this.#groups()
     if (!groups.includes('pins')) return groups
     const stores = this.#components.disks.pinStores()
-    for (const disk of this.#components.protectedDisks()) {
+    const closed = this.#components.protectedDisks().filter((disk) => {
       const store = stores.find(({ member }) => member === disk.peerId)
       // Without a running member, nothing shows which disk is in the folder.
-      if (disk.state === 'ok' && !store?.isOpen && !(store && this.#isOffline))
-        await this.#create(disk)
-    }
+      return disk.state === 'ok' && !store?.isOpen && !(store && this.#isOffline)
+    })
+    await Promise.all(closed.map((disk) => this.#create(disk)))
     return groups
   }
 

@@ -22,8 +22,10 @@ const canPause = process.platform !== 'win32'
 async function host({ root = tempDir(), folder = tempDir(), times = {} } = {}) {
   ensureBuilt()
   const children = new Map<string, ChildProcess>()
+  const spawned: string[] = []
   const start = (settings: PinProcessSettings) => {
     const args = [join(ROOT, 'bin', 'dps-node.cjs'), 'start', '--disk-member', '--data-dir', root]
+    spawned.push(settings.pinsAt)
     const child = spawn(process.execPath, args, {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       serialization: 'advanced',
@@ -44,7 +46,7 @@ async function host({ root = tempDir(), folder = tempDir(), times = {} } = {}) {
     const store = disks.checked().find((disk) => disk.path === path)!.store as ChunkStore
     return { path, store, child: children.get(path)! }
   }
-  return { root, folder, disks, open }
+  return { root, folder, disks, open, spawned }
 }
 
 chunkStoreSuite('in a process', async () => {
@@ -64,6 +66,14 @@ chunkStoreSuite('in a process', async () => {
     },
   })
   return { store: current, damage, close: () => running.disks.stop() }
+})
+
+test('pin process: new stores start side by side, with one process each', async () => {
+  const { open, spawned } = await host()
+  const opening = Promise.all([open('a'), open('b')])
+  expect(spawned).toHaveLength(2)
+  await opening
+  expect(spawned).toHaveLength(2)
 })
 
 test('pin process: it shares one sequence with the host, also after a restart', async () => {

@@ -241,6 +241,7 @@ export class Disks implements Part {
   #closings = 0
   readonly #onChange = new Set<() => void>()
   #reportedVersion = ''
+  #isStopping = false
   #onLost: () => Promise<void> = async () => {}
   /** Corrupt tables that were found before the list of disks was loaded. */
   readonly #earlyTables: string[] = []
@@ -343,57 +344,92 @@ export class Disks implements Part {
    * @param options.creates whether to create the store if there is none
    * @throws FAILED_PRECONDITION if the folder contains something else
    */
-  openPinStore(member: string, path: string, { creates }: { creates: boolean }): Promise<void> {
-    return this.#changing.run(async () => {
-      const known = this.#disks.find(({ listed }) => listed.pinsOf === member)
-      if (known?.opened === undefined && this.#isStuck(member)) return
-      const marker = await withDeadline(this.#checkMs, path, () => readMarker(path))
-      const { id: foundId, pinsOf = member } = marker ?? {}
-      // The disk may have been emptied or moved, and its store must not continue as if it had not.
-      const isSame = known?.listed.path === path && known.listed.id === foundId
-      if (known?.opened && !isSame) await this.#closeBroken(known, known.opened, { id: undefined })
-      if (known?.opened || known?.closing || (!known && !creates && foundId === undefined)) return
-      // The disks have swapped places, and the list of protected disks doesn't show that yet.
-      if (pinsOf !== member) return
-      if (!isSame) {
-        const id = await this.#markPinStore(member, path)
-        const disk = this.#diskOf({ id, path, pinsOf: member })
-        this.#disks = [...this.#disks.filter((each) => each !== known), disk]
-        await this.#save()
-      }
-      await this.#open(this.#disks.find(({ listed }) => listed.pinsOf === member)!)
-      this.#reportVersion()
-    })
+  async openPinStore(
+    member: string,
+    path: string,
+    { creates }: { creates: boolean },
+  ): Promise<void> {
+    // A pin is waiting, so the processes of new stores start side by side, outside the queue.
+    const isNew = creates && this.#pinStoreOf(member) === undefined
+    if (isNew && this.#components.spawn) await this.#processOf(member, path)
+    await this.#changing.run(() =>
+      this.#openPinStore(member, path, creates).finally(async () => {
+        if (creates && !this.#pinStoreOf(member)?.opened) await this.#processes.get(member)?.end()
+      }),
+    )
+  }
+
+  #pinStoreOf(member: string): Disk | undefined {
+    return this.#disks.find(({ listed }) => listed.pinsOf === member)
+  }
+
+  async #openPinStore(member: string, path: string, creates: boolean): Promise<void> {
+    const known = this.#pinStoreOf(member)
+    if (known?.opened === undefined && this.#isStuck(member)) return
+    const marker = await withDeadline(this.#checkMs, path, () => readMarker(path))
+    const { id: foundId, pinsOf = member } = marker ?? {}
+    // The disk may have been emptied or moved, and its store must not continue as if it had not.
+    const isSame = known?.listed.path === path && known.listed.id === foundId
+    if (known?.opened && !isSame) await this.#closeBroken(known, known.opened, { id: undefined })
+    if (known?.opened || known?.closing || (!known && !creates && foundId === undefined)) return
+    // The disks have swapped places, and the list of protected disks doesn't show that yet.
+    if (pinsOf !== member) return
+    if (!isSame) {
+      const id = await this.#markPinStore(member, path)
+      const disk = this.#diskOf({ id, path, pinsOf: member })
+      this.#disks = [...this.#disks.filter((each) => each !== known), disk]
+      await this.#save()
+    }
+    await this.#open(this.#pinStoreOf(member)!)
+    this.#reportVersion()
   }
 
   async #markPinStore(member: string, path: string): Promise<string> {
     const owner = { peerId: this.#init.peerId!, pinsOf: member }
     if (this.#components.spawn === undefined) return markPinStore(path, owner)
-    const remote = await this.#startProcess(member, path, {})
-    return remote.call('mark', owner).finally(() => remote.end())
+    return (await this.#processOf(member, path)).call('mark', owner)
   }
 
-  /** @throws UNAVAILABLE if the disk doesn't respond, or its previous process has not exited */
-  async #startProcess(
-    member: string,
-    path: string,
-    hooks: Partial<OpenDiskComponents>,
-  ): Promise<StoreProcess> {
-    if (this.#isStuck(member)) throw this.#processes.get(member)!.problem()
-    const remote = new StoreProcess(
-      {
-        ...hooks,
-        log: this.#components.log,
-        sequence: this.#sequence,
+  /**
+   * Returns the process in which a pin store is to be opened, and starts it if necessary.
+   *
+   * @throws UNAVAILABLE if the disk doesn't respond, or its previous process has not exited
+   */
+  async #processOf(member: string, path: string): Promise<StoreProcess> {
+    let remote = this.#processes.get(member)
+    if (remote !== undefined && remote.path !== path) await remote.end()
+    if (this.#isStopping) throw new DpsError('UNAVAILABLE', 'the node is stopping')
+    if (this.#isStuck(member)) throw remote!.problem()
+    if (remote === undefined || remote.hasExited) {
+      const components: StoreProcessComponents = {
+        ...this.#componentsFor(member, () => this.#pinStoreOf(member)),
         spawn: this.#components.spawn!,
         onCorruptTable: (table) => this.noteCorruptTable(table),
         onFailure: () => this.checkSoon(),
-      },
-      { path, hangAfterMs: this.#init.hangAfterMs },
-    )
-    this.#processes.set(member, remote)
+      }
+      remote = new StoreProcess(components, { path, hangAfterMs: this.#init.hangAfterMs })
+      this.#processes.set(member, remote)
+    }
     await remote.start(this.#checkMs)
     return remote
+  }
+
+  #componentsFor(
+    pinsOf: string | undefined,
+    diskOf: () => Disk | undefined,
+  ): Omit<OpenDiskComponents, 'stalls'> {
+    const { log, onCorruption } = this.#components
+    const onDiskError = (place: string, digest?: Digest) => {
+      const disk = diskOf()
+      if (disk) this.#noteError(disk, { place, ...(digest && { digest: digestHex(digest) }) })
+    }
+    return {
+      log,
+      sequence: this.#sequence,
+      onDiskError,
+      ...(onCorruption && { onCorruption }),
+      ...(pinsOf && { shared: (bytes: number) => this.spaceBeside(pinsOf, bytes) }),
+    }
   }
 
   /** Checks whether a pin store's process was killed but is still there, because its disk hangs. */
@@ -409,7 +445,7 @@ export class Disks implements Part {
   /** Removes the pin store of a disk that has left the machine. Nothing on that disk is changed. */
   forgetPinStore(member: string): Promise<void> {
     return this.#changing.run(async () => {
-      const disk = this.#disks.find(({ listed }) => listed.pinsOf === member)
+      const disk = this.#pinStoreOf(member)
       if (disk === undefined) return
       if (disk.opened) await this.#closeBroken(disk, disk.opened, { id: undefined })
       await this.#remove(disk)
@@ -450,9 +486,11 @@ export class Disks implements Part {
 
   /** Stops the background checks and closes all disks. */
   async stop(): Promise<void> {
+    this.#isStopping = true
     await this.#watcher.stop()
     await this.#changing.close()
     for (const { opened, closing } of this.#disks) await (opened ? opened.close() : closing)
+    for (const remote of this.#processes.values()) await remote.end()
     await this.#components.errors?.save()
   }
 
@@ -1052,18 +1090,10 @@ export class Disks implements Part {
   async #open(disk: Disk, acceptsLoss = false): Promise<void> {
     const { listed, stalls } = disk
     const { pinsOf } = listed
-    const { log, onCorruption, spawn } = this.#components
+    const { log, spawn } = this.#components
     const { reserveBytes, repair, layout, peerId, paths } = this.#init
     const capacityBytes = (isInDataDir(listed) ? this.#init : listed).capacityBytes ?? 0
-    const components: OpenDiskComponents = {
-      log,
-      stalls,
-      sequence: this.#sequence,
-      onDiskError: (place: string, digest?: Digest) =>
-        this.#noteError(disk, { place, ...(digest && { digest: digestHex(digest) }) }),
-      ...(onCorruption && { onCorruption }),
-      ...(pinsOf && { shared: (bytes: number) => this.spaceBeside(pinsOf, bytes) }),
-    }
+    const components = { ...this.#componentsFor(pinsOf, () => disk), stalls }
     const init: OpenDiskInit = {
       listed,
       path: this.#list.pathOf(listed),
@@ -1099,7 +1129,7 @@ export class Disks implements Part {
     if (disk.retry !== undefined && now() < disk.retry.atMs) throw disk.problem
     let remote: StoreProcess | undefined
     try {
-      remote = await this.#startProcess(disk.listed.pinsOf!, init.path, components)
+      remote = await this.#processOf(disk.listed.pinsOf!, init.path)
       const open = await openRemoteDisk(remote, components, init)
       disk.retry = undefined
       return { ...open, ofPins: remote }
