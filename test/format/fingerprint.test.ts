@@ -58,6 +58,7 @@ const FINGERPRINTS: Record<string, string> = {
   'samples-19.jsonl': 'ebda5bf42b9e5ca3fc3aa229f907d18af8f7fa3c7c4fa921aaf33a3c195bc6b7',
   'samples-2.jsonl': 'adb3e3a256142afe5bd9858e995b55dfd67f85d2e2c2939c2d9357da10ff3547',
   'samples-20.jsonl': '939c4497e2a6c522c387fb8cafc0a975a32f433d66dbfbf5b2c09345386ddf26',
+  'samples-21.jsonl': '97304a4066438b5c176875a2e8818227bb863c48a5115ffadb59990715cfa757',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
   'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',
   'samples-5.jsonl': 'bdd6238923e0dae6cfeee78a82e6c6d12590182c4bf73addd872979caa3b7ae2',
