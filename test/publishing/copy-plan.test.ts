@@ -63,6 +63,7 @@ describe('orders', async () => {
     expiresAtMs: 1_900_000_000_000,
     isTtl: false,
     isEnded: true,
+    decisionsMs: [1_700_000_000_000, 1_700_000_000_500],
     label: 'blog',
     publishedAtMs: 1_700_000_000_000,
     version: 2,
