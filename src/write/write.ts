@@ -25,6 +25,7 @@
 
 import type { CID } from 'multiformats/cid'
 import {
+  type AbortOptions,
   Batcher,
   DpsError,
   memoryFor,
@@ -69,6 +70,7 @@ import { ExtentLeases } from './extent-leases.js'
 import { ExtentWriter, type ExtentWriterInit, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
+import type { SmallPut, SmallPutResult } from './intake.js'
 import type { SharedChange } from './shared-change.js'
 import { SharedTransactions } from './shared-transaction.js'
 import {
@@ -328,6 +330,32 @@ export class Writes {
     const kind = JSON.stringify(init.wanted) + callerKey(init.caller)
     this.#smallPuts++
     return this.#small.add({ tree, item, init, kind })
+  }
+
+  /**
+   * Stores and commits a small file, a folder or a symbolic link, together with whatever else
+   * arrives at about the same time. Resolves once the data and the entry are durable.
+   *
+   * @throws the error with which the entry was rejected; the errors of {@link Write.commit}
+   */
+  async putSmall(
+    { item, blocks = [], change, ...init }: SmallPut,
+    { signal = new AbortController().signal }: AbortOptions = {},
+  ): Promise<SmallPutResult> {
+    const write = await this.begin({
+      ...init,
+      change: change === 'any' ? undefined : change,
+      signal,
+    })
+    try {
+      const cid = item.content.kind === 'file' ? cidOfBytes(item.content.fileId) : undefined
+      const [file] = cid ? await write.addSmall([{ cid, blocks }]) : []
+      const { outcome } = await write.add(item, file)
+      await write.finish()
+      return { ...(await outcome), change: write.change, newBytes: 0 }
+    } finally {
+      write.close()
+    }
   }
 
   /**
