@@ -6,6 +6,7 @@
  * is too small to deserve an extent, its files get full copies, and the rewriter codes them later.
  */
 import type { CID } from 'multiformats/cid'
+import type { ByteWindow } from '../base/index.js'
 import { runs, toDpsError } from '../base/index.js'
 import { digestKey, type ErasureCode } from '../content/index.js'
 import { blocksOf, SLAB_BYTES } from '../ingest/index.js'
@@ -20,7 +21,6 @@ import {
   type View,
 } from '../metadata/index.js'
 import type { NewChunk } from '../store/index.js'
-import type { ByteWindow } from './byte-window.js'
 import type { Copies, ExtentCopies } from './copies.js'
 import { type EndedExtent, type ExtentWriter, isWorthCoding, SMALL_BYTES } from './extent-writer.js'
 

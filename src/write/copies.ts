@@ -24,6 +24,7 @@
  * if that takes too long. Slowness alone therefore never leaves a file on a single disk.
  */
 import type { CID } from 'multiformats/cid'
+import type { ByteWindow } from '../base/index.js'
 import { batches, DpsError, freeMemory, Limit, raceSignal } from '../base/index.js'
 import {
   cidOf,
@@ -40,7 +41,6 @@ import type { Log, RequestIds } from '../observability/index.js'
 import type { FilesNetwork } from '../read/index.js'
 import type { ChunkStore, FreeSpaceQueue, NewChunk } from '../store/index.js'
 import { blockLoader, loadedRuns, type UnloadedBlock, withOwnBytes } from './blocks.js'
-import type { ByteWindow } from './byte-window.js'
 import type { ExtentLease, ExtentLeases } from './extent-leases.js'
 import type { ChosenHolder, HolderChoice } from './holder-choice.js'
 import { HolderLink } from './holder-link.js'

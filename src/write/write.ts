@@ -27,6 +27,7 @@ import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
   Batcher,
+  ByteWindow,
   DpsError,
   memoryFor,
   type Random,
@@ -63,7 +64,6 @@ import { type FilesNetwork, missingOf } from '../read/index.js'
 import type { Lease, NewChunk } from '../store/index.js'
 import { blockLoader, withOwnBytes } from './blocks.js'
 import { Bundle, Bundles } from './bundles.js'
-import { ByteWindow } from './byte-window.js'
 import { Commits, type CommitsComponents, type Committed, type WrittenFile } from './commits.js'
 import { Copies, type CopiesComponents, type ExtentCopies } from './copies.js'
 import { ExtentLeases } from './extent-leases.js'

@@ -1,5 +1,5 @@
 /** Limits the number of bytes in flight, to provide backpressure. */
-import type { AbortOptions } from '../base/index.js'
+import type { AbortOptions } from './abort.js'
 
 /** Returns acquired bytes to the window. Idempotent. */
 export type ReleaseBytes = () => void
