@@ -5,7 +5,7 @@
  * Ended copies never stand in the way of a new one. They stay while they fit, and the oldest go first.
  */
 import type { CID } from 'multiformats/cid'
-import { DpsError, humanBytes, SerialQueue } from '../../base/index.js'
+import { DpsError, humanBytes, SerialQueue, toDpsError, withDeadline } from '../../base/index.js'
 import { digestOf, eachOnce, formatCid, kindOf, treeBlocks } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
 import type { FetchGuard } from '../../read/index.js'
@@ -18,6 +18,8 @@ import { keyOf } from './order-book.js'
 const BYTES_PER_COPY = 64 * 1024
 /** By how much a transfer extends its reservation when it has used it up. */
 const RESERVE_STEP_BYTES = 2 ** 20
+/** How long an offer waits for the disks, whose stores may have to be created first. */
+const OFFER_WAIT_MS = 1_000
 
 export interface CopySpaceComponents {
   store: Pick<ChunkStore, 'get' | 'info' | 'stats'>
@@ -73,12 +75,18 @@ export class CopySpace {
 
   /**
    * Returns the bytes to offer for a copy. That is never less than its declared size, because only its
-   * manifests can show how much of it is new, and a publisher skips peers that offer less.
+   * manifests can show how much of it is new, and a publisher skips peers that offer less. If the disks
+   * are slow to report their space, only the reservation checks it.
    *
    * @throws RESOURCE_EXHAUSTED if nothing at all is left
    */
   async offer(wanted: Wanted): Promise<number> {
-    const leftBytes = await this.#queue.run(() => this.#leftBytes(wanted))
+    const ask = () => this.#diskBytes(wanted)
+    const diskBytes = await withDeadline(OFFER_WAIT_MS, 'the disk', ask).catch((error) => {
+      if (toDpsError(error).code !== 'DEADLINE_EXCEEDED') throw error
+      return undefined
+    })
+    const leftBytes = await this.#queue.run(() => this.#leftBytes(wanted, diskBytes))
     if (leftBytes <= 0) throw tooLarge(wanted, leftBytes)
     return Math.max(leftBytes, wanted.sizeBytes)
   }
@@ -92,8 +100,9 @@ export class CopySpace {
   async reserve(wanted: Wanted): Promise<SpaceReservation> {
     const { cid, publisher, sizeBytes, replaces } = wanted
     const arrival: Arrival = { ...wanted, reservedBytes: 0, isStored: false }
+    const diskBytes = await this.#diskBytes(wanted)
     const leftBytes = await this.#queue.run(async () => {
-      const leftBytes = await this.#leftBytes(arrival)
+      const leftBytes = await this.#leftBytes(arrival, diskBytes)
       if (leftBytes <= 0) throw tooLarge(arrival, leftBytes)
       if (sizeBytes <= leftBytes) arrival.reservedBytes = sizeBytes
       this.#arrivals.add(arrival)
@@ -118,7 +127,8 @@ export class CopySpace {
           newBytes += block.sizeBytes
           if (newBytes > leftBytes) throw tooLarge(arrival, leftBytes)
         }
-        await this.#extend(arrival, newBytes, () => this.#leftBytes(arrival))
+        const diskBytes = await this.#diskBytes(wanted)
+        await this.#extend(arrival, newBytes, () => this.#leftBytes(arrival, diskBytes))
       },
       // The declared sizes leave out the manifests, and may be false.
       onFetched: async (block, bytes) => {
@@ -177,16 +187,23 @@ export class CopySpace {
     })
   }
 
-  async #leftBytes(wanted: Wanted): Promise<number> {
-    const { store, references } = this.#components
-    let diskBytes = Number.MAX_SAFE_INTEGER
-    // What is pinned needs no more space.
-    if (!(await this.#isPinned(wanted.cid))) {
-      diskBytes = (await store.stats()).leftBytes - this.#reservedBytes((it) => it !== wanted)
+  /**
+   * Returns the space on the disks, or undefined if the copy is pinned and needs none. Call it outside
+   * the queue, or every offer would wait for the disks too.
+   */
+  async #diskBytes({ cid }: Wanted): Promise<number | undefined> {
+    if (await this.#isPinned(cid)) return undefined
+    return (await this.#components.store.stats()).leftBytes
+  }
+
+  async #leftBytes(wanted: Wanted, diskBytes: number | undefined): Promise<number> {
+    let bytes = Number.MAX_SAFE_INTEGER
+    if (diskBytes !== undefined) {
+      bytes = diskBytes - this.#reservedBytes((it) => it !== wanted)
       // The garbage collector frees the ended copies when a write has to wait for space.
-      if (diskBytes <= wanted.sizeBytes) diskBytes += await references.endedBytes()
+      if (bytes <= wanted.sizeBytes) bytes += await this.#components.references.endedBytes()
     }
-    return Math.floor(Math.min(diskBytes, await this.#quotaLeftBytes(wanted)))
+    return Math.floor(Math.min(bytes, await this.#quotaLeftBytes(wanted)))
   }
 
   /** Returns what the other copies and transfers leave of the quota. It is negative if it is exceeded. */
