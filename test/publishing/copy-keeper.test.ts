@@ -2,7 +2,7 @@
 /** First copies, damaged copies, renewal, and what a restored publisher learns from its holders. */
 import type { CID } from 'multiformats/cid'
 import { describe, expect, test, vi } from 'vitest'
-import { DAY_MS, delay } from '../../src/base/index.js'
+import { DAY_MS, DiskFullError, delay } from '../../src/base/index.js'
 import { cidOf, digestOf, fileChunks, formatCid, sha256 } from '../../src/content/index.js'
 import { newChallenge } from '../../src/healing/index.js'
 import { CallClient } from '../../src/network/index.js'
@@ -18,6 +18,7 @@ import { ORDER_MS } from '../../src/publishing/copies/holder.js'
 import { keyOf } from '../../src/publishing/copies/order-book.js'
 import { COPIES_PROTOCOL, METHOD } from '../../src/publishing/copies/survey.js'
 import { storedBlocks } from '../../src/publishing/stored-blocks.js'
+import { deferred } from '../gateway/fakes.js'
 import { startHost } from '../network/host-support.js'
 import { collect } from '../support/files.js'
 import { cleanUp, eventually, NEVER_MS } from '../support/temp.js'
@@ -146,6 +147,45 @@ test('a holder does not confirm a copy with a quarantined chunk, and heals it', 
   await eventually('it is healed', async () => (await holder.store.has([digest]))[0])
   await untilHealthy(publisher)
   expect(holder.integrity.isIncomplete(cid)).toBe(false)
+})
+
+test('a holder responds to a check while its stores are being created for another copy', async () => {
+  const { publisher, holder } = await friends(1)
+  const created = deferred<void>()
+  cleanUp(() => created.resolve())
+  const stats = holder.store.stats.bind(holder.store)
+  const waits = vi
+    .spyOn(holder.store, 'stats')
+    .mockImplementation(() => created.promise.then(() => stats()))
+  const transfers = vi.spyOn(holder.keeper, 'store')
+  const first = publisher.publish(1)
+  await eventually('the first transfer waits', () => waits.mock.calls.length > 1)
+  const second = publisher.publish(1)
+  await eventually('the second one begins', () => transfers.mock.calls.length > 1)
+  created.resolve()
+  for (const cid of await Promise.all([first, second])) await untilPinned(holder, cid)
+})
+
+describe('the removal of a pin without copies', () => {
+  test('is forgotten once no order from before it can be in force', async () => {
+    const { swarm, publisher } = await friends(0, BRISK_MS)
+    const cid = await publisher.publish(0)
+    await publisher.restart(new Map())
+    await publisher.withdraw(cid)
+    expect(publisher.rows.size).toBe(1)
+    swarm.aheadMs = ORDER_MS + DAY_MS
+    await eventually('it is forgotten', () => publisher.rows.size === 0)
+  })
+
+  test('does not depend on space for its record', async () => {
+    const { publisher } = await friends(0)
+    const cid = await publisher.publish(0)
+    vi.spyOn(publisher.rows, 'set').mockImplementation(() => {
+      throw new DiskFullError('the disk is full')
+    })
+    await publisher.withdraw(cid)
+    expect(await publisher.pins(cid)).toBe(false)
+  })
 })
 
 describe('renewal', () => {

@@ -373,8 +373,9 @@ export class CopyHolder {
 }
 
 /** Returns the time until which a publisher keeps an order without a label in any case. */
-export function keptUntilMs({ expiresAtMs, isEnded }: CopyOrder): number {
-  return expiresAtMs + (isEnded ? OWED_MS : 0)
+export function keptUntilMs({ expiresAtMs, isEnded, sizeBytes }: CopyOrder): number {
+  // Every `pin rm` leaves a withdrawal. One that had no order to end has no size, and is owed to nobody.
+  return expiresAtMs + (isEnded && sizeBytes > 0 ? OWED_MS : 0)
 }
 
 /** Returns the claim under which the content of an order is pinned. Each name has its own. */

@@ -326,8 +326,14 @@ export class CopyKeeper implements Part {
     const decisionsMs = pin
       ? [pin.createdAt, pin.askedAt || pin.createdAt].sort((a, b) => a - b)
       : []
-    const record = await this.#decide({ ...this.#own.endOf(order), decisionsMs })
-    if (record.holders.size > 0) this.#schedule(record, 0)
+    try {
+      const record = await this.#decide({ ...this.#own.endOf(order), decisionsMs })
+      this.#schedule(record, record.holders.size > 0 ? 0 : this.#graceMs / 2)
+    } catch (err) {
+      // A precaution must not keep a person from freeing space.
+      if (order.copies > 0) throw err
+      this.#log.warn({ err, cid: formatCid(cid) }, 'could not record the removal of a pin')
+    }
     return order.copies > 0
   }
 
