@@ -541,10 +541,12 @@ export class FilesService {
   }: AbortOptions & { withEnded?: boolean } = {}): AsyncGenerator<PinInfo> {
     const { references, orders } = this.#components
     const listed = new Set<string>()
+    const shown = new Set<string>()
     for await (const { cid, versions, named, state } of orders?.names.pins() ?? []) {
       const { publisher, label } = named.newest
       const by = idOfName(named.newest)
       for (const version of versions) listed.add(`${version} ${by}`)
+      shown.add(`${formatCid(cid)} ${by}`)
       const pin = named.version > 0 ? await references.pinOf(cid) : undefined
       const own = pin && withClaims(pin, (claim) => claim.by === by)
       const { name = '', createdAt = Date.now(), expiresAt } = own ?? {}
@@ -556,11 +558,12 @@ export class FilesService {
       for await (const whole of pins) {
         signal?.throwIfAborted()
         // A name is listed once, even while an old version is still served. Another row for the same
-        // CID shows only the other reasons to keep it.
-        const isListed = ({ by }: PinClaim) => listed.has(`${formatCid(whole.cid)} ${by}`)
+        // CID shows only the other reasons to keep it. Its other ended versions have rows of their own.
+        const covered = whole.expiresAt === ENDED_AT ? shown : listed
+        const isListed = ({ by }: PinClaim) => covered.has(`${formatCid(whole.cid)} ${by}`)
         const isOther = (claim: PinClaim) =>
           !isListed(claim) && (claim.expiresAt ?? Infinity) > Date.now()
-        const isShared = whole.expiresAt !== ENDED_AT && whole.claims?.some(isListed)
+        const isShared = whole.claims?.some(isListed)
         const pin = isShared ? withClaims(whole, isOther) : whole
         if (pin === undefined) continue
         const { cid, name, createdAt } = pin

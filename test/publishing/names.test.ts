@@ -199,7 +199,7 @@ test('names: a follower takes what another publisher has ended, and lists its ow
   const { cid } = await publish(first, bytes)
   const follower = await startFollower(first)
   await first.client.content.pinRemove({ label })
-  await untilListed(follower, [{ named: { state: 'ended' } }, { cid, state: 'withdrawn' }])
+  await untilListed(follower, [{ cid, named: { state: 'ended', version: 0 } }])
   await publish(second, bytes, { ttlMs: YEAR_MS })
   await connect(follower, second)
   await follow(follower, second)
