@@ -209,7 +209,9 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     await files.check(server)
     await untilStatus(server, /Health +problems/)
     const cid = (await publishing).stdout.trim()
-    expect(openFilesOf(server.pid).filter((path) => path.includes('/pins/'))).toEqual([])
+    // The host may be reading a store's marker at this moment.
+    const isDatabase = (path: string) => /\/pins\/(chunks|index)\//.test(path)
+    expect(openFilesOf(server.pid).filter(isDatabase)).toEqual([])
     resume()
     await untilStatus(server, PROTECTED)
     await expectContent(server, before.cid, small)

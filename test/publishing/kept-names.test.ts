@@ -396,6 +396,7 @@ test('a stranger learns neither the name nor the content of what a node follows'
   await server.start()
   for (const part of [server, calls]) cleanUp(() => part.stop())
   await host.connect(other.addr)
+  await eventually('the connection', () => other.host.isConnected(host.peerId))
   await other.keeper.names.greet(host.peerId, new AbortController().signal)
   const request = await asked.promise
   for (const secret of [label, name.publisher, cid.bytes])
