@@ -163,6 +163,8 @@ interface Components extends CommitsComponents {
 export class Commits {
   /** The log index of this write's first commit, or 0 if there has been none yet. */
   change = 0
+  /** Whose permissions the next command checks. */
+  caller: Caller | undefined
   readonly #components: Components
   readonly #init: CommitsInit
   #waiting: PendingEntry[] = []
@@ -180,6 +182,7 @@ export class Commits {
   constructor(components: Components, init: CommitsInit) {
     this.#components = components
     this.#init = init
+    this.caller = init.caller
   }
 
   /** Queues an entry for the next commit, waiting first if the queue is full. See `Write.add`. */
@@ -334,7 +337,8 @@ export class Commits {
 
   async #put(batch: readonly PendingEntry[]): Promise<Required<ResultOf<'put'>>> {
     const { metadata, transactions, peerId: by } = this.#components
-    const { transaction, isShared, wanted, caller, change, signal } = this.#init
+    const { transaction, isShared, wanted, change, signal } = this.#init
+    const { caller } = this
     const { transactionId, clusterId } = transaction
     // Unlike a stale read, a normal one waits for a replica that is being reopened.
     const view = await metadata.read({ stale: true, signal }).catch(() => metadata.read({ signal }))

@@ -690,9 +690,11 @@ export class Write {
 
   /**
    * Commits the write's only entry and ends the write.
+   * @param caller whose permissions the commit checks
    * @throws the error with which the entry was rejected
    */
-  async commit(item: PutItem, file: WrittenFile): Promise<Committed> {
+  async commit(item: PutItem, file: WrittenFile, caller = this.caller): Promise<Committed> {
+    this.#commits.caller = caller
     const [outcome] = await this.finish([{ item, file }])
     return outcome!
   }

@@ -233,6 +233,13 @@ test('a user without access to its path cannot end an upload, and a corrupt firs
     'content-type': 'application/offset+octet-stream',
   })
   expect(damaged.status).toBe(460)
+  // The first bytes become a part, which is stored outside the user's folders.
+  const begun = await ann.send('POST', '/v1/uploads', 'x', {
+    'upload-length': '2',
+    'upload-metadata': `path ${btoa('/ann/g')}`,
+    'content-type': 'application/offset+octet-stream',
+  })
+  expect([begun.status, await ann.append(begun, 'y', 1)]).toEqual([201, 204])
 })
 
 test('users under a quota and guests see no usage figures, and get actionable hints', async () => {

@@ -50,6 +50,102 @@ test.each([0, 3, 258])(
   },
 )
 
+const ID = 'f'.repeat(32)
+
+test.each([0, 3, 5, 64])(
+  'an upload of %i MiB that ends in its first request costs the commands of a put',
+  async (mib) => {
+    const world = await NamespaceWorld.create()
+    const it = await world.start()
+    const bytes = randomBytes(mib * MIB)
+    const init = { path: '/', name: 'a', sizeBytes: bytes.length, attributes: { mtimeNs: 7n } }
+    world.metadata.commands.length = 0
+    const { id, put } = await it.uploads.createWith(init, sent(bytes))
+    // One of them opens a transaction, which a node that writes often has in reserve.
+    expect(world.metadata.commands.length).toBeLessThanOrEqual(2)
+    expect(await it.namespace.stat('/a')).toMatchObject({ attributes: { mtimeNs: 7n } })
+    expect((await contentOf(it, '/a')).equals(bytes)).toBe(true)
+    expect(`${put!.cid}`).toBe(`${(await it.namespace.putFile(sent(bytes), '/b')).cid}`)
+
+    expect(await it.uploads.pathOf(id)).toBe('/a')
+    expect(await it.uploads.state(id)).toMatchObject({ storedBytes: bytes.length, put })
+    expect(await it.uploads.append(id, bytes.length, sent(Buffer.alloc(0)))).toMatchObject({ put })
+    await it.uploads.remove(id)
+    await expect(it.uploads.state(id.slice(0, -9))).rejects.toMatchObject({ code: 'NOT_FOUND' })
+    world.laterMs += 2 * HOUR_MS
+    await expect(it.uploads.state(id)).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  },
+)
+
+test.each([
+  [1, 'default'],
+  [5 * MIB + 1, 'default'],
+  [1, 'public'],
+  [5 * MIB + 1, 'public'],
+])('a first request that is cut off keeps its %i bytes (%s)', async (at, policy) => {
+  const world = await NamespaceWorld.create()
+  let it = await world.start()
+  const bytes = randomBytes(6 * MIB)
+  const init = { id: ID, path: '/x', sizeBytes: bytes.length, policy }
+  await expect(it.uploads.createWith(init, sent(bytes.subarray(0, at), lost))).rejects.toBe(lost)
+  await expect(it.namespace.stat('/x')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  const [folder] = (await collect(it.namespace.list('/.s3-uploads'))).flat()
+  const part = await it.namespace.stat(`${folder!.path}/${'0'.repeat(15)}`)
+  expect(part.policy, 'a part is never public').toBe('default')
+  await it.stop()
+  it = await world.start()
+  await it.placementSync.settled()
+  await collected(it)
+  await expect(it.uploads.create(init)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  expect(await it.uploads.state(ID)).toMatchObject({ storedBytes: at })
+  await it.uploads.append(ID, at, sent(bytes.subarray(at)))
+  expect((await contentOf(it, '/x')).equals(bytes)).toBe(true)
+  expect(await it.namespace.stat('/x')).toMatchObject({ policy })
+})
+
+test('a first request that hangs is taken over by the next one', async () => {
+  const { uploads } = await (await NamespaceWorld.create()).start()
+  let first: Promise<unknown> | undefined
+  await new Promise<void>((hangs) => {
+    const hanging = (async function* () {
+      yield Buffer.from('hello')
+      hangs()
+      await new Promise(() => {})
+    })()
+    first = uploads.createWith({ id: ID, path: '/x', sizeBytes: 10 }, hanging)
+    first.catch(() => {})
+  })
+  expect(await uploads.pathOf(ID)).toBe('/x')
+  expect(await uploads.state(ID)).toMatchObject({ storedBytes: 5 })
+  await expect(first).rejects.toMatchObject({ code: 'ABORTED' })
+  const short = uploads.create({ id: 'guessable', path: '/y', sizeBytes: 1 })
+  await expect(short).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+})
+
+test('a first request that is repeated after a lost response is not a conflict', async () => {
+  const { uploads, namespace } = await (await NamespaceWorld.create()).start()
+  const send = (text: string, mayRead = true) =>
+    uploads.createWith({ path: '/x', sizeBytes: 3, version: 0 }, sent(Buffer.from(text)), {
+      mayRead,
+    })
+  const { put } = await send('abc')
+  expect(await send('abc')).toMatchObject({ put })
+  await expect(send('abd')).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
+  // Otherwise, a caller who may only write could confirm a guess about the file.
+  await expect(send('abc', false)).rejects.toMatchObject({ code: 'ALREADY_EXISTS' })
+  expect(await namespace.stat('/x')).toMatchObject({ version: put!.version })
+})
+
+test('a file that is sent in requests of 32 MiB has the same file_id as a put', async () => {
+  const it = await (await NamespaceWorld.create()).start()
+  const bytes = randomBytes(65 * MIB)
+  const { id } = await it.uploads.create({ path: '/a', sizeBytes: bytes.length })
+  for (let at = 0; at < bytes.length; at += 32 * MIB)
+    await it.uploads.append(id, at, sent(bytes.subarray(at, at + 32 * MIB)))
+  const { cid } = await it.namespace.stat('/a')
+  expect(`${cid}`).toBe(`${(await it.namespace.putFile(sent(bytes), '/b')).cid}`)
+})
+
 test('an interrupted upload resumes where it left off, even after a restart', async () => {
   const world = await NamespaceWorld.create()
   let it = await world.start()

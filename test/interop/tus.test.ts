@@ -55,6 +55,28 @@ test('tus-js-client resumes after the node is killed', async () => {
   expect(sha256(got)).toBe(sha256(bytes))
 })
 
+test('tus-js-client sends a file with its first request, and can ask about it later', async () => {
+  const node = await spawnNode()
+  const methods: string[] = []
+  const send = (uploadUrl: string | null) =>
+    new Promise<string | null>((resolve, reject) => {
+      const upload = new Upload(Buffer.from('hello') as never, {
+        endpoint: `${node.api}/v1/uploads`,
+        uploadUrl,
+        uploadDataDuringCreation: true,
+        headers: { authorization: `Bearer ${node.token}` },
+        metadata: { path: '/a.txt' },
+        onBeforeRequest: (request) => void methods.push(request.getMethod()),
+        onSuccess: () => resolve(upload.url),
+        onError: reject,
+      })
+      upload.start()
+    })
+  await send(await send(null))
+  expect(methods).toEqual(['POST', 'HEAD'])
+  expect((await node.ok(['cat', '/a.txt'])).stdout).toBe('hello')
+})
+
 test('curl', async () => {
   const node = await spawnNode()
   const { api: url, token } = node

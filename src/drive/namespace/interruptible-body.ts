@@ -28,6 +28,11 @@ export class InterruptibleBody {
     this.#signal = signal
   }
 
+  /** The number of bytes that may still arrive. Negative if too many have arrived. */
+  get leftBytes(): number {
+    return this.#leftBytes
+  }
+
   /**
    * Waits until more data is available and returns true, or returns false if the body has ended or
    * failed.

@@ -106,8 +106,16 @@ export async function putFile(
   const room = allowanceAt(view, at.place, { isPart: isUploadPath(at.path), caller })
   const limits = { ...room, link }
   const wanted = copiesOfPut(view, policyOfNew(view, at.place, options.policy))
-  const itemOf = (file: FileIdentity) =>
-    fileItem(file, at.place, unsetAttributes('file', nowNs(clock)), options)
+  /** Returns the entry to commit, and the caller whose permissions the commit checks. */
+  const entryOf = async (file: FileIdentity) => {
+    const other = await options.divert?.(file.cid)
+    const place = other ? placeOf(other.path) : at.place
+    const own = unsetAttributes('file', nowNs(clock))
+    return {
+      item: fileItem(file, place, own, other?.options ?? options),
+      caller: other?.caller ?? caller,
+    }
+  }
 
   garbageBudget.takeWrite(limits)
   let isOver = false
@@ -131,7 +139,8 @@ export async function putFile(
         })
         const { cid, sizeBytes, chunks } = ingested
         const written = await sink.finish(cid, sizeBytes)
-        const committed = await write.commit(itemOf(ingested), written)
+        const entry = await entryOf(ingested)
+        const committed = await write.commit(entry.item, written, entry.caller)
         const file = { cid, sizeBytes, chunks, newBytes: written.newBytes }
         return {
           ...committed,

@@ -5,9 +5,13 @@
  * The data is stored as parts in a part folder, each named after its offset. A part is committed
  * only if its name is not taken yet, so the parts never have gaps or overlaps, regardless of which
  * nodes handle the requests.
+ *
+ * An upload that fits into one part and arrives with its first request is an ordinary put. It gets
+ * a part folder only if that request ends early.
  */
 
 import { createHash, type Hash, randomUUID } from 'node:crypto'
+import { LRUCache } from 'lru-cache'
 import type { CID } from 'multiformats/cid'
 import {
   DAY_MS,
@@ -22,6 +26,7 @@ import {
   chunkSizeAt,
   cidOfBytes,
   fixedChunking,
+  MAX_CHUNK_BYTES,
   MAX_CONTENT_BYTES,
 } from '../../content/index.js'
 import {
@@ -34,7 +39,13 @@ import {
   type View,
 } from '../../metadata/index.js'
 import type { CallOptions } from '../../read/index.js'
-import { decodeUpload, encodeUpload, type ResumableUpload } from './codec.js'
+import {
+  decodeReceipt,
+  decodeUpload,
+  encodeReceipt,
+  encodeUpload,
+  type ResumableUpload,
+} from './codec.js'
 import { InterruptibleBody } from './interruptible-body.js'
 import {
   createPartFolder,
@@ -46,6 +57,7 @@ import {
   type PartFolderComponents,
   policyOfParts,
   putPart,
+  redactQuotaError,
   removePart,
   resumedElsewhere,
   type UploadedChunk,
@@ -54,7 +66,7 @@ import {
 } from './part-folders.js'
 import { destinationOf } from './paths.js'
 import { checkReservation, ENDED } from './quotas.js'
-import type { ExpectedVersion } from './types.js'
+import type { Diversion, ExpectedVersion } from './types.js'
 
 /**
  * Size of a part in bytes. At most this much data has to be resent after a crash. The default chunk
@@ -68,8 +80,22 @@ const PARTS_MAX = 100_000
  * to extend the expiry for every part.
  */
 const TTL_MS = DAY_MS + HOUR_MS
+/** Maximum number of uploads for which a node keeps a running hash between requests. */
+const HASHED_UPLOADS_MAX = 1000
+/**
+ * Size above which an upload is hashed as a whole, in addition to its parts. Smaller files usually
+ * arrive as one part.
+ */
+const HASHED_BYTES_MIN = PART_BYTES / 2
+/** The form of an ID that a sender may choose. It must be too long to guess. */
+const CHOSEN_ID = /^[\w-]{32,64}$/
 
 export interface NewUpload extends ExpectedVersion {
+  /**
+   * A random ID of the sender's choice, with which it can resume the upload even if the first
+   * request gets no response.
+   */
+  id?: string
   path: string
   /** File name to use if `path` is a directory. */
   name?: string
@@ -80,7 +106,7 @@ export interface NewUpload extends ExpectedVersion {
 }
 
 export interface UploadState {
-  /** Random upload ID that is known only to the sender. */
+  /** Upload ID that is known only to the sender. */
   id: string
   sizeBytes: number
   /** Number of bytes already stored, which is the offset at which the upload resumes. */
@@ -95,6 +121,11 @@ export interface UploadChecksum {
   digest: Uint8Array
 }
 
+interface AppendOptions extends CallOptions {
+  /** Checksum of all the data in the source. With it, the data is kept only if all of it is intact. */
+  checksum?: UploadChecksum | undefined
+}
+
 /** An upload as seen in one view of the replicated state. */
 interface Upload {
   view: View
@@ -106,12 +137,18 @@ interface Upload {
 
 /**
  * Manages resumable (tus) uploads. All methods throw UNAVAILABLE without a quorum, and all except
- * `create` throw NOT_FOUND for an unknown or expired ID.
+ * `create` and `createWith` throw NOT_FOUND for an unknown or expired ID.
  */
 export class ResumableUploads {
   readonly #components: PartFolderComponents
   readonly #clock: WallClock
   readonly #requests = new LatestRequests()
+  /** Destination paths of the uploads whose first request is running, by ID. */
+  readonly #starting = new Map<string, string>()
+  /** SHA-256 state of each upload after its latest part, with the name and version of that part. */
+  readonly #hashes = new LRUCache<string, { hash: Hash; name: string; version: number }>({
+    max: HASHED_UPLOADS_MAX,
+  })
 
   /**
    * Creates the upload manager.
@@ -128,10 +165,82 @@ export class ResumableUploads {
    *
    * @throws NOT_FOUND or FAILED_PRECONDITION if the destination directory does not exist;
    *   RESOURCE_EXHAUSTED if the upload would exceed a quota; ABORTED or ALREADY_EXISTS if the
-   *   destination is not at the expected version
+   *   destination is not at the expected version; INVALID_ARGUMENT if the chosen ID is unusable
    */
   async create(init: NewUpload, call: CallOptions = {}): Promise<UploadState> {
-    const { sizeBytes, policy = DEFAULT_POLICY, version: expected, attributes } = init
+    const { id, view, file, begin } = await this.#plan(init, call)
+    if (init.version !== undefined) checkVersion(view, file, init.version)
+    await begin(call)
+    return (await this.#find(id, call)).state
+  }
+
+  /**
+   * Starts an upload together with its first bytes, like {@link create} followed by {@link append}.
+   * If these are all of its bytes and fit into one part, it costs no more than a put.
+   *
+   * @param options.mayRead whether the caller may read the destination. If so, a version conflict
+   *   with an identical file counts as success, because the response to an earlier attempt may have
+   *   been lost
+   */
+  async createWith(
+    init: NewUpload,
+    source: AsyncIterable<Uint8Array>,
+    { mayRead = false, ...options }: AppendOptions & { mayRead?: boolean } = {},
+  ): Promise<UploadState> {
+    if (init.sizeBytes > PART_BYTES)
+      return this.append((await this.create(init, options)).id, 0, source, options)
+    const { checksum, ...call } = options
+    const { id, view, file, path, partPolicy, begin } = await this.#plan(init, call)
+    const { sizeBytes, version: expected } = init
+    /** Returns the file at the destination if an earlier attempt may have stored it. */
+    const earlierIn = (view: View) => {
+      const entry = mayRead ? entryIn(view, file.directoryId, file.names[0]!) : undefined
+      if (!entry?.fileId || entry.sizeBytes !== sizeBytes) return undefined
+      const { mtimeNs = entry.attributes.mtimeNs } = init.attributes ?? {}
+      if (entry.version <= (expected ?? Infinity) || entry.attributes.mtimeNs !== mtimeNs)
+        return undefined
+      return { path, version: entry.version, cid: cidOfBytes(entry.fileId) }
+    }
+    if (expected !== undefined && !earlierIn(view)) checkVersion(view, file, expected)
+
+    const receive = async (interrupt: AbortSignal) => {
+      const signal = AbortSignal.any(call.signal ? [call.signal, interrupt] : [interrupt])
+      const body = new InterruptibleBody(source, sizeBytes, signal)
+      const isWhole = () => body.leftBytes === 0
+      // The data that has arrived is stored even if the client has disconnected.
+      const lasting = { ...call, signal: undefined }
+      let sent: CID | undefined
+      const divert = async (cid: CID): Promise<Diversion | undefined> => {
+        sent = cid
+        if (isWhole()) return undefined
+        await begin(lasting)
+        const path = folderOf(`${hashedId(id)}/${partName(0)}`)
+        return { path, options: { policy: partPolicy, version: 0 }, caller: unscoped(call).caller }
+      }
+      if ((await body.hasMore()) || isWhole()) {
+        const bytes = checksum ? checked(body, checksum) : body.take(Infinity)
+        const put = await this.#components.namespace
+          .putFile(bytes, init.path, { ...init, hasRead: true, divert }, lasting)
+          .catch(async (error) => {
+            if (!isWhole()) throw sent ? redactQuotaError(error, unscoped(call)) : error
+            if (!['ALREADY_EXISTS', 'ABORTED'].includes(toDpsError(error).code)) throw error
+            const earlier = earlierIn(await this.#components.metadata.read({}))
+            if (!earlier?.cid.equals(sent)) throw error
+            return earlier
+          })
+        if (isWhole()) return this.#receiptFor(put, sizeBytes)
+      } else if (body.failure === undefined) await begin(call)
+      if (body.failure !== undefined) throw body.failure.error
+      return (await this.#find(id, call)).state
+    }
+    this.#starting.set(id, path)
+    return this.#requests.run(id, receive).finally(() => this.#starting.delete(id))
+  }
+
+  /** Checks a new upload, except for its version. `begin` creates its part folder. */
+  async #plan(init: NewUpload, call: CallOptions) {
+    const { id = randomUUID(), sizeBytes, policy = DEFAULT_POLICY } = init
+    const { version: expected, attributes } = init
     if (!(sizeBytes <= MAX_CONTENT_BYTES)) {
       throw new DpsError(
         'INVALID_ARGUMENT',
@@ -139,8 +248,13 @@ export class ResumableUploads {
       )
     }
     const view = await this.#components.metadata.read(call)
+    const isTaken = ['', ENDED].some((suffix) => findPartFolder(view, hashedId(id) + suffix))
+    if (!CHOSEN_ID.test(id) || isTaken || this.#starting.has(id)) {
+      throw new DpsError('INVALID_ARGUMENT', 'the upload ID is invalid or already in use', {
+        hint: 'use 32 to 64 random letters and digits, and a new ID for each upload',
+      })
+    }
     const { place: file, path } = destinationOf(view, init.path, init.name ?? '')
-    if (expected !== undefined) checkVersion(view, file, expected)
     checkReservation(view, file, sizeBytes, call)
     const { directoryId, names } = file
     const record = {
@@ -153,15 +267,21 @@ export class ResumableUploads {
       ...attributes,
     }
     const about = { policy: policyOfParts(view, file, policy), details: () => encodeUpload(record) }
-    const id = randomUUID()
     const folder = { id: hashedId(id), view, file, about, reservedBytes: sizeBytes, ttlMs: TTL_MS }
-    await createPartFolder(this.#components, folder, unscoped(call))
-    return (await this.#find(id, call)).state
+    const begin = (call: CallOptions) => createPartFolder(this.#components, folder, unscoped(call))
+    return { id, view, file, path, partPolicy: about.policy, begin }
+  }
+
+  /** Returns the state of an upload that has finished without a part folder. */
+  #receiptFor({ path, version, cid }: NonNullable<UploadState['put']>, sizeBytes: number) {
+    const expires = new Date(this.#clock.now() + HOUR_MS)
+    const id = encodeReceipt({ path, sizeBytes, version, fileId: cid.bytes }, expires)
+    return { id, sizeBytes, storedBytes: sizeBytes, expires, put: { path, version, cid } }
   }
 
   /** Returns the destination path of an upload. */
   async pathOf(id: string, call: CallOptions = {}): Promise<string> {
-    return (await this.#find(id, call)).record.path
+    return this.#starting.get(id) ?? (await this.#find(id, call)).record.path
   }
 
   /**
@@ -174,11 +294,10 @@ export class ResumableUploads {
 
   /**
    * Appends data to an upload, and commits the file at its path once the last byte is stored. If
-   * the source fails or the signal aborts, the data received so far is kept. A file that is
-   * uploaded in a single call gets the same CID as with `put`.
+   * the source fails or the signal aborts, the data received so far is kept. The file gets the
+   * same CID as with `put` if it is uploaded in a single call. So does a file above 32 MiB whose
+   * calls all reach this node, end at multiples of 4 MiB and have no checksum.
    *
-   * @param options.checksum checksum of all the data in `source`. If it is given, the data is kept
-   *   only if all of it arrives intact
    * @throws ABORTED if `offset` is not the upload's current offset, or if the upload is resumed on
    *   another connection; DATA_LOSS if the checksum does not match; DEADLINE_EXCEEDED if the source
    *   sends no data for a minute
@@ -187,7 +306,7 @@ export class ResumableUploads {
     id: string,
     offset: number,
     source: AsyncIterable<Uint8Array>,
-    { checksum, ...call }: CallOptions & { checksum?: UploadChecksum | undefined } = {},
+    { checksum, ...call }: AppendOptions = {},
   ): Promise<UploadState> {
     return this.#requests.run(id, async (interrupt) => {
       let upload = await this.#find(id, call)
@@ -201,8 +320,7 @@ export class ResumableUploads {
       if (put !== undefined) return upload.state
       const signal = AbortSignal.any(call.signal ? [call.signal, interrupt] : [interrupt])
       const body = new InterruptibleBody(source, sizeBytes - offset, signal)
-      const isCut = offset === 0 && sizeBytes > PART_BYTES && checksum === undefined
-      const whole = isCut ? createHash('sha256') : undefined
+      const whole = checksum === undefined ? this.#hashSoFar(upload) : undefined
       // Even if the client has disconnected, store the data that has arrived, and commit the file
       // if it is complete.
       const { caller } = call
@@ -212,12 +330,34 @@ export class ResumableUploads {
         const part = checksum ? checked(body, checksum) : body.take(PART_BYTES - (at % PART_BYTES))
         const details = () => encodeUpload({ sha256: whole!.copy().digest() })
         const bytes = whole ? hashed(part, whole) : part
-        at += await this.#putPart(upload, at, bytes, whole && details, unscoped({ caller }))
+        const stored = await this.#putPart(
+          upload,
+          at,
+          bytes,
+          whole && details,
+          unscoped({ caller }),
+        )
+        const last = { name: partName(at), version: stored.version }
+        at += stored.sizeBytes
+        // The parts consist of the same chunks as a put only if they end at chunk boundaries.
+        if (whole && at % MAX_CHUNK_BYTES === 0 && at < sizeBytes)
+          this.#hashes.set(id, { ...last, hash: whole.copy() })
+        else this.#hashes.delete(id)
       }
       const isLost = signal.aborted && at === sizeBytes
       if (body.failure !== undefined && !isLost) throw body.failure.error
       return this.#finishIfWhole(id, call)
     })
+  }
+
+  /** Returns the SHA-256 state after all stored bytes of an upload, if this node knows it. */
+  #hashSoFar({ view, state, unfinished }: Upload): Hash | undefined {
+    if (state.storedBytes === 0)
+      return state.sizeBytes > HASHED_BYTES_MIN ? createHash('sha256') : undefined
+    const known = this.#hashes.get(state.id)
+    const part = known && unfinished && entryIn(view, unfinished.folder.id, known.name)
+    if (part === undefined || part.version !== known!.version) return undefined
+    return Number(part.name) + part.sizeBytes === state.storedBytes ? known!.hash.copy() : undefined
   }
 
   /**
@@ -227,22 +367,19 @@ export class ResumableUploads {
   remove(id: string, call: CallOptions = {}): Promise<void> {
     return this.#requests.run(id, async () => {
       const { unfinished } = await this.#find(id, call)
+      if (decodeReceipt(id) !== undefined) return
       await removePart(this.#components, hashedId(id) + (unfinished ? '' : ENDED), unscoped(call))
     })
   }
 
-  /**
-   * Stores one part at the given offset, and extends the upload's expiry if necessary.
-   *
-   * @returns the size of the part in bytes
-   */
+  /** Stores one part at the given offset, and extends the upload's expiry if necessary. */
   async #putPart(
     { state, unfinished }: Upload,
     offset: number,
     bytes: AsyncIterable<Uint8Array>,
     details: (() => Uint8Array) | undefined,
     call: CallOptions,
-  ): Promise<number> {
+  ): Promise<{ sizeBytes: number; version: number }> {
     if (unfinished === undefined) throw resumedElsewhere()
     if (unfinished.parts >= PARTS_MAX) {
       const hint = 'start the upload again and send more data with each request'
@@ -258,8 +395,7 @@ export class ResumableUploads {
         const renew = { type: 'setExpiry' as const, place: placeOf(folderOf(id)), ttlMs: TTL_MS }
         await this.#components.metadata.execute(renew, call)
       }
-      const name = `${id}/${String(offset).padStart(15, '0')}`
-      return (await putPart(this.#components, name, bytes, options, call)).sizeBytes
+      return await putPart(this.#components, `${id}/${partName(offset)}`, bytes, options, call)
     } catch (error) {
       const { code } = toDpsError(error)
       if (code !== 'ALREADY_EXISTS') throw code === 'NOT_FOUND' ? uploadGone() : error
@@ -323,6 +459,13 @@ export class ResumableUploads {
 
   async #find(id: string, { signal }: CallOptions): Promise<Upload> {
     const view = await this.#components.metadata.read({ signal })
+    const receipt = decodeReceipt(id)
+    if (receipt !== undefined && receipt.expires.getTime() > this.#clock.now()) {
+      const { record, cid, expires } = receipt
+      const { path, sizeBytes, version } = record
+      const state = { id, sizeBytes, storedBytes: sizeBytes, expires, put: { path, version, cid } }
+      return { view, record, state, unfinished: undefined }
+    }
     const ended = findPartFolder(view, hashedId(id) + ENDED)
     const found = ended ?? findPartFolder(view, hashedId(id))
     const record = decodeUpload(found?.about.details)
@@ -339,6 +482,10 @@ export class ResumableUploads {
     }
     return { view, record, state, unfinished: ended ? undefined : found }
   }
+}
+
+function partName(offset: number): string {
+  return String(offset).padStart(15, '0')
 }
 
 function isGapless(parts: readonly UploadedChunk[], sizeBytes: number): boolean {

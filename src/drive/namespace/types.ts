@@ -5,7 +5,13 @@
 import type { CID } from 'multiformats/cid'
 import type { DpsError } from '../../base/index.js'
 import type { Notice, PublishOptions, PublishProgress } from '../../ingest/index.js'
-import type { Attributes, Detour, EpochPosition, ScopeOptions } from '../../metadata/index.js'
+import type {
+  Attributes,
+  CallerOptions,
+  Detour,
+  EpochPosition,
+  ScopeOptions,
+} from '../../metadata/index.js'
 import type { CallOptions, ContentHandle } from '../../read/index.js'
 
 export type PathKind = 'file' | 'directory' | 'symlink'
@@ -188,6 +194,14 @@ export interface LinkLimit {
   limitBytes: number
 }
 
+/** Another destination for a file whose bytes have been received. See `PutFileOptions.divert`. */
+export interface Diversion extends CallerOptions {
+  /** The exact path of the file. */
+  path: string
+  /** Replaces the options of the put that describe the entry. */
+  options: PutOptions
+}
+
 export interface PutFileOptions extends PutOptions {
   /**
    * Treats the path as the exact path of the file, even if it ends with a slash or refers to a
@@ -213,6 +227,11 @@ export interface PutFileOptions extends PutOptions {
    * been read.
    */
   sha1?: (() => Uint8Array) | undefined
+  /**
+   * Called between the last byte and the commit. If it returns another destination, the file is
+   * committed there instead.
+   */
+  divert?: (cid: CID) => Promise<Diversion | undefined>
   /** The share link through which a guest is uploading the file. */
   link?: LinkLimit
   /**

@@ -4,7 +4,8 @@
  * `POST /v1/uploads` starts an upload of `Upload-Length` bytes. `Upload-Metadata` specifies the
  * destination: `path`, plus `filename` if the path is a directory. The other keys are the
  * parameters of `PUT /v1/files`: `policy`, `mode`, `mtimeNs` and `version`. The response contains
- * the URL of the upload in `Location`. The request may already include the first bytes.
+ * the URL of the upload in `Location`. The request may already include the first bytes. A client
+ * that wants to resume even this request chooses the last segment of the URL with `dpsUploadId`.
  *
  * With `Upload-Checksum`, the data of a request is only kept if all of it arrives intact.
  *
@@ -53,12 +54,21 @@ export function uploadRoutes({ uploads, transfer }: UploadRoutesComponents): Rou
 
   const create = async (http: HttpCall, call: ApiCall) => {
     const { request, response } = http
-    const created = await uploads.create(newUpload(http), call.options)
-    response.setHeader('location', `${PREFIX}/${created.id}`)
-    const hasBody = request.headers['content-type'] === BODY_TYPE
+    const init = newUpload(http)
     // An empty file is complete without another request.
-    const isNext = hasBody || created.sizeBytes === 0
-    answer(http, 201, isNext ? await append(created.id, 0, http, call) : created)
+    const hasData = request.headers['content-type'] === BODY_TYPE || init.sizeBytes === 0
+    const mayRead = call.principal.verbs.has('read')
+    const state = await (hasData
+      ? transfer.withBody(http, (source) =>
+          uploads.createWith(init, source, {
+            ...call.options,
+            checksum: checksumOf(http),
+            mayRead,
+          }),
+        )
+      : uploads.create(init, call.options))
+    response.setHeader('location', `${PREFIX}/${state.id}`)
+    answer(http, 201, state)
   }
 
   const patch = async (http: HttpCall, call: ApiCall) => {
@@ -206,7 +216,9 @@ function newUpload({ request: { headers } }: HttpCall): NewUpload {
   const version = count('version')
   const name = metadata.get('filename')
   const policy = metadata.get('policy')
+  const id = metadata.get('dpsUploadId')
   return {
+    ...(id !== undefined && { id }),
     path: metadata.get('path') ?? '/',
     sizeBytes,
     ...(name && { name }),
