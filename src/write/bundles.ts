@@ -1,14 +1,14 @@
 /**
- * Stores the small files of a write under an erasure code.
+ * Stores a bundle: small files of one storage policy that share the flushes of their holders.
  *
- * Files that arrive together form a bundle, which is coded as one extent and committed by one command.
- * A bundle stays in memory until every slice is durable. If a holder is missing or fails, or the bundle
- * is too small to deserve an extent, its files get full copies, and the rewriter codes them later.
+ * Under an erasure code, the files that one command will commit are coded as one extent. They stay in
+ * memory until every slice is durable. If a holder is missing or fails, or the files are too small to
+ * deserve an extent, they get full copies, and the rewriter codes them later. Full copies share their
+ * messages regardless of their commands.
  */
 import type { CID } from 'multiformats/cid'
-import type { ByteWindow } from '../base/index.js'
-import { runs, toDpsError } from '../base/index.js'
-import { digestKey, type ErasureCode } from '../content/index.js'
+import { type Random, runs, systemRandom, toDpsError } from '../base/index.js'
+import { digestKey } from '../content/index.js'
 import { blocksOf, SLAB_BYTES } from '../ingest/index.js'
 import {
   BUNDLES_LEVEL,
@@ -18,199 +18,227 @@ import {
   type PutItem,
   policyOfNew,
   readFeatureLevel,
+  type StateReader,
   type View,
 } from '../metadata/index.js'
 import type { NewChunk } from '../store/index.js'
 import type { Copies, ExtentCopies } from './copies.js'
-import { type EndedExtent, type ExtentWriter, isWorthCoding, SMALL_BYTES } from './extent-writer.js'
+import {
+  type EndedExtent,
+  ExtentWriter,
+  endedOf,
+  isWorthCoding,
+  SMALL_BYTES,
+} from './extent-writer.js'
 
-/** Minimum size, in bytes, of a coded bundle. Each coded extent adds several rows to the state. */
-const CODED_BYTES_MIN = 1024 * 1024
-/** Number of full bundles that fit into the window, so that some are sent while others are synced. */
-const BUNDLES_PER_WINDOW = 4
+/** Minimum size, in bytes, of a coded extent. Each one adds several rows to the state. */
+export const CODED_BYTES_MIN = 1024 * 1024
 
-/** A small file that has not been sent yet. */
-export interface BufferedFile {
+/** A small file that is in memory. */
+export interface BundledFile {
   cid: CID
-  sizeBytes: number
-  /** Its chunks and manifests. The bundle that stores the file empties this list. */
-  blocks: NewChunk[]
+  /** Its chunks and manifests. */
+  blocks: readonly NewChunk[]
+  /** Its entry, if that is known. */
+  item?: PutItem
 }
 
-export interface BundlesComponents {
-  code: ErasureCode
-  /** The storage policy that has this code. */
-  policy: string
-  copies: Pick<Copies, 'beginOwn'>
-  /** Starts a coded extent with a holder for every slice, or returns undefined. */
-  beginAttempt(): ExtentCopies | undefined
-  writerOf(copies: ExtentCopies): ExtentWriter
-  /** Limits the memory of the bundles that are being stored, across all writes. */
-  window: ByteWindow
-  /** Makes the blocks on this node durable. */
-  barrier(): Promise<void>
-  view(): Promise<View>
-  signal: AbortSignal
+/** A file that is durable on its holders, including this node. */
+export interface StoredFile {
+  /** Files that share an extent get the same object. */
+  ended: EndedExtent
+  /** The number of bytes that were not already stored. */
+  newBytes: number
+  /** Whether this node has a slice, which it only keeps once it has seen the commit in the state. */
+  placesLater: boolean
 }
 
-/** A file in a bundle, with its entry if that is known. */
-type BundledFile = BufferedFile & { item?: PutItem | undefined }
-
-/** Where each file was stored, by {@link keyOf}. */
-type Stored = Map<string, EndedExtent>
-
-/** Files that are stored together. Add them, and then call `seal` or `end`. */
-export class Bundle {
-  readonly #bundles: Bundles
-  readonly #files = new Map<string, BundledFile>()
-  #sizeBytes = 0
-  #sealed: ReturnType<Bundles['store']> | undefined
-
-  constructor(bundles: Bundles) {
-    this.#bundles = bundles
-  }
-
-  get isFull(): boolean {
-    return this.#sizeBytes >= this.#bundles.fullBytes
-  }
-
-  add(file: BufferedFile, item?: PutItem): this {
-    const blocks = file.blocks.splice(0)
-    if (this.#files.has(keyOf(file))) return this
-    this.#files.set(keyOf(file), { ...file, blocks, item })
-    this.#sizeBytes += file.sizeBytes
-    return this
-  }
-
-  /** Starts storing the files. Resolves once they fit into the window, and never rejects. */
-  seal(): Promise<void> {
-    this.#sealed ??= this.#bundles.store([...this.#files.values()], this.#sizeBytes)
-    this.#files.clear()
-    return this.#sealed.admitted
-  }
-
-  /**
-   * Seals the bundle, and waits until it is durable. Files that share an extent get the same object.
-   *
-   * @throws the errors of `ExtentWriter`
-   */
-  async end(file: BufferedFile): Promise<EndedExtent> {
-    await this.seal()
-    return (await this.#sealed!.stored).get(keyOf(file))!
-  }
+export interface BundleComponents {
+  metadata: StateReader
+  random?: Random
 }
 
-/** Stores the bundles of one write. */
-export class Bundles {
-  /** The size, in bytes, from which a bundle takes no more files. */
-  readonly fullBytes: number
-  readonly #components: BundlesComponents
-  /** The files of the latest bundles, which may not be committed yet. */
-  #recent: ReadonlySet<string>[] = []
+/** An extent whose slices have been delivered, but not flushed. */
+interface Attempt {
+  files: readonly BundledFile[]
+  copies: ExtentCopies
+  writer: ExtentWriter
+}
 
-  constructor(components: BundlesComponents) {
-    this.#components = components
-    this.fullBytes = components.window.sizeBytes / BUNDLES_PER_WINDOW
+/**
+ * Stores a bundle, and resolves once every file is durable or has failed.
+ *
+ * @param commands the files, grouped by the command that will commit them
+ * @param earlier files of other bundles that may not be committed yet
+ * @returns a settled promise for each file. It rejects with the errors of `ExtentWriter`
+ */
+export async function storeBundle(
+  copies: Copies,
+  { metadata, random = systemRandom }: BundleComponents,
+  commands: readonly (readonly BundledFile[])[],
+  earlier: Iterable<BundledFile> = [],
+): Promise<Map<BundledFile, Promise<StoredFile>>> {
+  const { wanted, signal } = copies.init
+  const view = await metadata.read({ stale: true, signal })
+  const results = new Map<BundledFile, Promise<StoredFile>>()
+  const isKnown = ({ cid }: BundledFile) => contentOf(view, cid.bytes) !== undefined
+  const note = (files: readonly BundledFile[], storing: Promise<StoredExtent>) => {
+    for (const file of files) {
+      const stored = storing.then(({ ended, added }) => {
+        // Without a lasting local copy, only the cluster can tell that the bytes are not new.
+        const isLocal = ended.isOwn && wanted.code === undefined
+        const newBytes = isLocal
+          ? bytesOf(file.blocks.filter(({ digest }) => added?.delete(digestKey(digest))))
+          : bytesOf(isKnown(file) ? [] : blocksOf([file]).filter(({ kind }) => kind === 'chunk'))
+        const { holders, coding } = ended.written
+        const isHolder = holders.some(({ peerId }) => peerId === copies.components.peerId)
+        return { ended, newBytes, placesLater: coding !== undefined && isHolder }
+      })
+      stored.catch(() => {})
+      results.set(file, stored)
+    }
+  }
+  const copyAll = async (files: readonly BundledFile[]) => {
+    const sized = files.map((file) => ({ file, sizeBytes: bytesOf(file.blocks) }))
+    // A silent holder is only replaced if its extent is small.
+    for await (const run of runs(sized, SMALL_BYTES)) {
+      const some = run.map(({ file }) => file)
+      note(some, copy(copies, some))
+    }
   }
 
-  /** See {@link Bundle.seal}. */
-  store(files: readonly BundledFile[], sizeBytes: number) {
-    const { window, signal } = this.#components
-    const earlier = this.#recent
-    this.#recent = [new Set(files.map(keyOf)), ...earlier.slice(0, 2 * BUNDLES_PER_WINDOW)]
-    // A tiny put doesn't queue behind an import.
-    const isTiny = sizeBytes < CODED_BYTES_MIN
-    const acquired = isTiny ? Promise.resolve(nothing) : window.acquire(sizeBytes, { signal })
-    const stored = acquired.then((release) => this.#store(files, earlier).finally(release))
-    stored.catch(nothing)
-    return { stored, admitted: acquired.then(nothing, nothing) }
-  }
+  const groups = wanted.code ? codedGroups(view, wanted.policy, commands, earlier) : []
+  const attempts = groups.flatMap((files) => beginAttempt(copies, random, files) ?? [])
+  const coded = new Set(attempts.flatMap(({ files }) => files))
+  await copyAll(commands.flat().filter((file) => !coded.has(file)))
+  // All extents ask for their flush at the same moment, so that each holder needs only one.
+  const areSent = await Promise.all(attempts.map(send))
+  const failed = await Promise.all(
+    attempts.map(async (attempt, at) => {
+      const ended = areSent[at] ? await flush(attempt) : undefined
+      if (ended !== undefined) note(attempt.files, Promise.resolve({ ended }))
+      else await attempt.copies.abandon()
+      return ended === undefined ? attempt.files : []
+    }),
+  )
+  signal.throwIfAborted()
+  await copyAll(failed.flat())
+  await Promise.allSettled(results.values())
+  return results
+}
 
-  async #store(files: readonly BundledFile[], earlier: ReadonlySet<string>[]): Promise<Stored> {
-    const view = await this.#components.view()
-    const isNew = (file: BufferedFile) =>
-      contentOf(view, file.cid.bytes) === undefined &&
-      !earlier.some((keys) => keys.has(keyOf(file)))
+/** Returns the sets of files that may each form a coded extent. */
+function codedGroups(
+  view: View,
+  policy: string,
+  commands: readonly (readonly BundledFile[])[],
+  earlier: Iterable<BundledFile>,
+): BundledFile[][] {
+  const seen = new Set(Array.from(earlier, keyOf))
+  const isNew = (file: BundledFile) =>
+    contentOf(view, file.cid.bytes) === undefined && !seen.has(keyOf(file))
+  return commands.flatMap((files) => {
     // Chunks of similar sizes need the least parity.
     const coded = files
-      .filter((file) => this.#hasPolicy(view, file) && !hasCopies(view, file))
-      .sort((a, b) => b.sizeBytes - a.sizeBytes)
+      .filter((file) => hasPolicy(view, file, policy) && !hasCopies(view, file))
+      .sort((a, b) => bytesOf(b.blocks) - bytesOf(a.blocks))
+    if (readFeatureLevel(view) < BUNDLES_LEVEL) return coded.map((file) => [file])
     // Known files are only needed if the cluster has lost them, so they must not add to the new ones.
-    const groups =
-      readFeatureLevel(view) >= BUNDLES_LEVEL
-        ? [coded.filter(isNew), coded.filter((file) => !isNew(file))]
-        : coded.map((file) => [file])
-    const stored: Stored = new Map()
-    const keep = async (some: readonly BufferedFile[], end: Promise<EndedExtent | undefined>) => {
-      const ended = await end
-      if (ended !== undefined) for (const file of some) stored.set(keyOf(file), ended)
-    }
-    await Promise.all(groups.map((group) => keep(group, this.#code(group))))
-    const left = files.filter((file) => !stored.has(keyOf(file)))
-    // A silent holder is only replaced if its extent is small.
-    const copied: BufferedFile[][] = []
-    for await (const run of runs(left, SMALL_BYTES)) copied.push(run)
-    await Promise.all(copied.map((run) => keep(run, this.#copy(run))))
-    return stored
-  }
+    const groups = [coded.filter(isNew), coded.filter((file) => !isNew(file))]
+    for (const file of files) seen.add(keyOf(file))
+    return groups
+  })
+}
 
-  /** An extent is stored in one way, so a subfolder with its own policy must not share it. */
-  #hasPolicy(view: View, { item }: BundledFile): boolean {
-    if (item?.content.kind !== 'file' || item.content.policy !== DEFAULT_POLICY) return true
-    try {
-      return policyOfNew(view, item.place) === this.#components.policy
-    } catch {
-      // The commit reports what is wrong with the place.
-      return true
-    }
-  }
+/** Starts a coded extent, if the files deserve one and there is a holder for every slice. */
+function beginAttempt(
+  all: Copies,
+  random: Random,
+  files: readonly BundledFile[],
+): Attempt | undefined {
+  const { wanted, signal } = all.init
+  const blocks = sizedBlocks(files)
+  if (bytesOf(blocks) < CODED_BYTES_MIN || !isWorthCoding(blocks, wanted.code!)) return undefined
+  const copies = all.beginCoded({ isAttempt: true })
+  return (
+    copies && { files, copies, writer: new ExtentWriter({ open: () => copies, random, signal }) }
+  )
+}
 
-  /** Resolves to undefined unless every slice has been stored. */
-  async #code(files: readonly BufferedFile[]): Promise<EndedExtent | undefined> {
-    const { code, beginAttempt, writerOf, signal } = this.#components
-    const blocks = blocksOf(files).map((block) => ({ ...block, sizeBytes: block.bytes.length }))
-    const sizeBytes = blocks.reduce((sum, block) => sum + block.sizeBytes, 0)
-    const copies = sizeBytes >= CODED_BYTES_MIN && isWorthCoding(blocks, code) && beginAttempt()
-    if (!copies) return undefined
-    const writer = writerOf(copies)
-    try {
-      for await (const run of runs(blocks, SLAB_BYTES)) await writer.add(run)
-      const ended = await writer.end(files.map(({ cid }) => cid))
-      if (ended.copies > code.parity) return { ...ended, isBundle: files.length > 1 }
-    } catch {
-      signal.throwIfAborted()
-    }
+/** Delivers the slices of an extent, and returns whether that has succeeded. */
+async function send({ files, copies, writer }: Attempt): Promise<boolean> {
+  try {
+    for await (const run of runs(sizedBlocks(files), SLAB_BYTES)) await writer.add(run)
+    await writer.sendRest()
+    await copies.delivered()
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Resolves to undefined unless every slice is durable. */
+async function flush({ files, copies, writer }: Attempt): Promise<EndedExtent | undefined> {
+  const ended = await writer.end(files.map(({ cid }) => cid)).catch(() => undefined)
+  if (ended === undefined || ended.copies <= copies.code!.parity) return undefined
+  return { ...ended, isBundle: files.length > 1 }
+}
+
+interface StoredExtent {
+  ended: EndedExtent
+  /** The digest keys of the blocks that were new to this node. */
+  added?: Set<string>
+}
+
+async function copy(
+  all: Copies,
+  files: readonly BundledFile[],
+  needsOwn = false,
+): Promise<StoredExtent> {
+  const { signal } = all.init
+  const copies = all.beginOwn([], { needsOwn })
+  try {
+    const added = await copies.add(blocksOf(files), { isLast: true })
+    const [holders] = await Promise.all([
+      copies.end(files.map(({ cid }) => cid)),
+      copies.isOwn && all.components.store.barrier({ signal }),
+    ])
+    const keys = new Set(added.map(({ digest }) => digestKey(digest)))
+    return { ended: endedOf(copies, { holders }), added: keys }
+  } catch (error) {
+    if (copies.isOwn || signal.aborted || toDpsError(error).reason === 'DISK_FULL') throw error
+    // All chosen holders have failed. A copy on this node can be sent to others.
     await copies.abandon()
-    return undefined
+    return copy(all, files, true)
   }
+}
 
-  async #copy(files: readonly BufferedFile[], needsOwn = false): Promise<EndedExtent> {
-    const { copies, writerOf, barrier, signal } = this.#components
-    const own = copies.beginOwn([], { needsOwn })
-    const writer = writerOf(own)
-    try {
-      await writer.add(blocksOf(files))
-      // The commit's own barrier may have run before these blocks were stored.
-      const ending = writer.end(files.map(({ cid }) => cid))
-      const [ended] = await Promise.all([ending, own.isOwn && barrier()])
-      return ended
-    } catch (error) {
-      if (own.isOwn || signal.aborted || toDpsError(error).reason === 'DISK_FULL') throw error
-      // All chosen holders have failed. A copy on this node can be sent to others.
-      await own.abandon()
-      return this.#copy(files, true)
-    }
+/** An extent is stored in one way, so a subfolder with its own policy must not share it. */
+function hasPolicy(view: View, { item }: BundledFile, policy: string): boolean {
+  if (item?.content.kind !== 'file' || item.content.policy !== DEFAULT_POLICY) return true
+  try {
+    return policyOfNew(view, item.place) === policy
+  } catch {
+    // The commit reports what is wrong with the place.
+    return true
   }
 }
 
 /** Checks whether the cluster has full copies of a file. Only another full copy can add to them. */
-function hasCopies(view: View, { cid }: BufferedFile): boolean {
+function hasCopies(view: View, { cid }: BundledFile): boolean {
   const extent = extentWith(view, cid.bytes)
   return extent !== undefined && extent.coding === undefined
 }
 
-function keyOf({ cid }: BufferedFile): string {
-  return digestKey(cid.bytes)
+function sizedBlocks(files: readonly BundledFile[]): (NewChunk & { sizeBytes: number })[] {
+  return blocksOf(files).map((block) => ({ ...block, sizeBytes: block.bytes.length }))
 }
 
-function nothing(): void {}
+/** Returns the total size of some blocks, in bytes. */
+export function bytesOf(blocks: readonly NewChunk[]): number {
+  return blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
+}
+
+function keyOf({ cid }: BundledFile): string {
+  return digestKey(cid.bytes)
+}

@@ -109,8 +109,6 @@ export interface CopiesComponents {
 export interface CopiesInit {
   leases: ExtentLeases
   wanted: WantedCopies
-  /** See `WriteInit.isBatch`. */
-  isBatch?: boolean | undefined
   /** Request ids to include in the holders' log messages. */
   ids?: RequestIds
   signal: AbortSignal
@@ -321,10 +319,15 @@ export class Copies {
    * Waits for an extent's remaining work. Meanwhile, the time that the extent spends waiting for
    * slow holders counts towards their straggler timeout.
    */
-  async ending(extent: ExtentCopies, work: Promise<unknown>): Promise<void> {
+  async waitFor(extent: ExtentCopies, work: Promise<unknown>): Promise<void> {
     this.#ending.add(extent)
     await work
     this.#ending.delete(extent)
+  }
+
+  /** Like {@link waitFor}, for the last work of an extent, after which it needs no holder. */
+  async ending(extent: ExtentCopies, work: Promise<unknown>): Promise<void> {
+    await this.waitFor(extent, work)
     this.#elsewhere.delete(extent)
   }
 
@@ -566,11 +569,16 @@ export class ExtentCopies {
    * and reuse the buffers.
    *
    * @param blocks each block's `having` lists the peer ids of other nodes that already have it
+   * @param options.isLast see `ChunkPutOptions.isLast`
+   * @returns the blocks that were new to this node, if it stores a full copy
    * @throws the local disk's error; UNAVAILABLE or RESOURCE_EXHAUSTED if no holder is left
    */
-  async add(blocks: readonly (NewChunk & { having?: readonly string[] })[]): Promise<void> {
+  async add(
+    blocks: readonly (NewChunk & { having?: readonly string[] })[],
+    { isLast = false } = {},
+  ): Promise<NewChunk[]> {
     const { components, init } = this.#write
-    const { isBatch: isLast = false, wanted, signal } = init
+    const { wanted, signal } = init
     const reserveShare = reserveShareOf(wanted, components.peerId)
     const options = {
       lease: this.#lease.here,
@@ -584,10 +592,11 @@ export class ExtentCopies {
       this.#links.map(({ peerId }) => own.filter((_, i) => !blocks[i]!.having?.includes(peerId))),
     )
     await Promise.allSettled([storing, sending])
-    for (const [i, { stored }] of (await storing).entries()) {
-      if (stored) this.newBytes += blocks[i]!.bytes.length
-    }
+    const results = await storing
+    const added = blocks.filter((_, i) => results[i]?.stored)
+    for (const { bytes } of added) this.newBytes += bytes.length
     await sending
+    return added
   }
 
   /**
@@ -711,6 +720,11 @@ export class ExtentCopies {
     if (left > 0) this.#waiting.set(link, left)
     else this.#waiting.delete(link)
     return isStored
+  }
+
+  /** Waits until the holders have received the blocks so far, which may not be durable yet. */
+  delivered(): Promise<void> {
+    return this.#write.waitFor(this, Promise.all(this.#sending))
   }
 
   /** Waits until every holder that has not been dropped has all of its blocks on disk. */

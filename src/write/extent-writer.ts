@@ -18,7 +18,7 @@ import type { NewChunk } from '../store/index.js'
 import { withOwnBytes } from './blocks.js'
 import type { ExtentCopies } from './copies.js'
 
-/** Maximum size, in bytes, of a small file. Under an erasure code, it is stored in a `Bundle`. */
+/** Maximum size, in bytes, of a small file. Such files go through the `Intake`. */
 export const SMALL_BYTES = 4 * 1024 * 1024
 /**
  * Maximum ratio of erasure-coded size to replicated size. Above it, erasure coding saves too little
@@ -90,10 +90,11 @@ export class ExtentWriter {
   sizeBytes = 0
   readonly #init: ExtentWriterInit
   readonly #manifests = new Map<string, Uint8Array>()
-  readonly #adding = new Set<Promise<void>>()
+  readonly #adding = new Set<Promise<unknown>>()
   #waiting: NewChunk[] = []
   #copies: ExtentCopies | undefined
   #encoder: SliceEncoder | undefined
+  #sent: Promise<WrittenExtent['coding']> | undefined
   #ended: Promise<EndedExtent> | undefined
 
   constructor(init: ExtentWriterInit) {
@@ -178,13 +179,23 @@ export class ExtentWriter {
   }
 
   async #end(contents: readonly CID[]): Promise<EndedExtent> {
+    const coding = await this.sendRest()
+    return endedOf(this.#copies!, { holders: await this.#copies!.end(contents), coding })
+  }
+
+  /** Does the first half of {@link end}: it sends the last blocks, but doesn't wait for a flush. */
+  sendRest(): Promise<WrittenExtent['coding']> {
+    this.#sent ??= this.#sendRest()
+    return this.#sent
+  }
+
+  async #sendRest(): Promise<WrittenExtent['coding']> {
     await this.flush()
     const copies = this.#copies!
     const coded = await this.#encoder?.finish([...this.#manifests.values()])
     if (coded !== undefined) await copies.addSlices(coded.blocks)
     const slices = coded?.slices.map(({ cid, sizeBytes }) => ({ fileId: cid.bytes, sizeBytes }))
-    const coding = slices && { needed: copies.code!.data, slices }
-    return endedOf(copies, { holders: await copies.end(contents), coding })
+    return slices && { needed: copies.code!.data, slices }
   }
 
   #open(isLarge: boolean): ExtentCopies {
@@ -198,7 +209,7 @@ export class ExtentWriter {
     return this.#copies
   }
 
-  #send(added: readonly NewChunk[]): Promise<void> {
+  async #send(added: readonly NewChunk[]): Promise<void> {
     const copies = this.#open(this.sizeBytes > SMALL_BYTES)
     const blocks = [...this.#waiting.splice(0), ...added]
     const adding =
@@ -209,7 +220,7 @@ export class ExtentWriter {
       () => this.#adding.delete(adding),
       () => {},
     )
-    return adding
+    await adding
   }
 
   async #encode(encoder: SliceEncoder, blocks: readonly NewChunk[]): Promise<void> {

@@ -98,8 +98,8 @@ export interface FileWriterComponents {
    * @param near nodes that already have most of the blocks
    */
   beginCopies(near: readonly string[]): ExtentCopies
-  /** Returns a file whose blocks are sent when it is committed, with those that arrive with it. */
-  buffered(cid: CID, blocks: NewChunk[]): WrittenFile
+  /** Stores a file that is in memory. See `Write.addBlocks`. */
+  addBlocks(cid: CID, blocks: readonly NewChunk[]): Promise<WrittenFile>
   /** Adds segments to the write transaction, and resolves once the cluster has committed them. */
   addSegments(segments: readonly NewSegment[]): Promise<void>
   /**
@@ -330,12 +330,12 @@ export class FileWriter implements ChunkSink {
   async #alone(cid: CID): Promise<WrittenFile> {
     const extent = this.#current
     const blocks = extent.takeBuffered()
-    if (blocks === undefined) await extent.flush()
+    if (blocks !== undefined) return this.#components.addBlocks(cid, blocks)
+    await extent.flush()
     // Without a local copy, only the cluster can tell that the bytes are not new.
     const isKnown = !extent.isOwn && contentOf(await this.#components.view(), cid.bytes)
     const newBytes = isKnown ? 0 : extent.newBytes
-    if (blocks === undefined) return { cid, newBytes, end: () => extent.end([cid]) }
-    return { ...this.#components.buffered(cid, blocks), newBytes }
+    return { cid, newBytes, end: () => extent.end([cid]) }
   }
 
   /**

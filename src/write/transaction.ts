@@ -2,7 +2,12 @@
  * Manages write transactions. A transaction allows a put to commit entries, and its lease protects
  * the stored chunks from garbage collection until then.
  */
-import { type MetadataClient, transactionOf, type View } from '../metadata/index.js'
+import {
+  clusterChangedError,
+  type MetadataClient,
+  transactionOf,
+  type View,
+} from '../metadata/index.js'
 import type { Lease, References } from '../store/index.js'
 import type { LocalPlacements, TransactionName } from './local-placements.js'
 
@@ -122,16 +127,6 @@ export class WriteTransactions {
   }
 }
 
-/** The interface through which one write uses its transaction. */
-export interface TransactionUse
-  extends Pick<WriteTransaction, 'name' | 'lease' | 'isOver' | 'end' | 'abandon'> {
-  /**
-   * True if other writes share the transaction. The write then doesn't close it, and `end` and
-   * `abandon` have no effect.
-   */
-  readonly isShared?: boolean
-}
-
 /**
  * An open write transaction and its local lease. It renews itself periodically until `end` or
  * `abandon` is called.
@@ -184,6 +179,14 @@ export class WriteTransaction {
     clearInterval(this.#timer)
     this.#components.placementSync.release(this.lease, open)
   }
+}
+
+/**
+ * Checks that a transaction belongs to the cluster in which a put was planned, if that is known.
+ * @throws ABORTED otherwise
+ */
+export function checkCluster({ clusterId }: TransactionName, planned: string | undefined): void {
+  if (planned !== undefined && planned !== clusterId) throw clusterChangedError()
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * The entry point of the write path. Every protocol stores files through a `Write`, so that only
+ * The entry point of the write path. Every protocol stores files through `Writes`, so that only
  * this module chooses holders, decides how many copies are enough, and commits.
  *
  * A write opens a transaction, sends file data to its holders, and then commits entries to the
@@ -8,10 +8,10 @@
  * files never become visible, and their chunks are collected once the transaction is closed.
  *
  * `Writes` exists once per node and holds what all writes share: the memory budget, the spare
- * transactions, and knowledge of slow holders. It also batches small files from separate calls into
- * one write, because a write has a fixed cost comparable to that of several such files. `Write`
- * connects the parts that do the work: `FileWriter` splits files into extents, `Bundles` groups small
- * files, `Copies` sends them, and `Commits` commits the entries in order.
+ * transactions, and knowledge of slow holders. Small files go through its `Intake` instead of a write
+ * of their own, because a write has a fixed cost comparable to that of several such files. `Write`
+ * connects the parts that do the work: `FileWriter` splits files into extents, `Copies` sends them,
+ * and `Commits` commits the entries in order.
  *
  * @example
  * const write = await writes.begin({ wanted: copiesOfPut(view, policy), caller, signal })
@@ -26,7 +26,6 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
-  Batcher,
   ByteWindow,
   DpsError,
   memoryFor,
@@ -35,15 +34,13 @@ import {
   toDpsError,
 } from '../base/index.js'
 import { cidOfBytes, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
-import { blocksOf, type SmallTree } from '../ingest/index.js'
+import type { SmallTree } from '../ingest/index.js'
 import {
   type Caller,
   type CommandOf,
-  callerKey,
   coldParts,
   coldVaultOf,
   contentOf,
-  type EntryChange,
   holdersOf,
   isPlacedOn,
   isVaultHealthy,
@@ -54,48 +51,30 @@ import {
   storedAs,
   type View,
 } from '../metadata/index.js'
-import {
-  type Log,
-  type RequestIds,
-  requestIdsOf,
-  sharedRequestIds,
-} from '../observability/index.js'
+import { type Log, type RequestIds, requestIdsOf } from '../observability/index.js'
 import { type FilesNetwork, missingOf } from '../read/index.js'
 import type { Lease, NewChunk } from '../store/index.js'
 import { blockLoader, withOwnBytes } from './blocks.js'
-import { Bundle, Bundles } from './bundles.js'
-import { Commits, type CommitsComponents, type Committed, type WrittenFile } from './commits.js'
+import { storeBundle } from './bundles.js'
+import { Commits, type CommitsComponents, type WrittenFile } from './commits.js'
 import { Copies, type CopiesComponents, type ExtentCopies } from './copies.js'
 import { ExtentLeases } from './extent-leases.js'
 import { ExtentWriter, type ExtentWriterInit, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
-import type { SmallPut, SmallPutResult } from './intake.js'
+import { Intake, type SmallPut, type SmallPutResult } from './intake.js'
+import type { Committed } from './put-command.js'
 import type { SharedChange } from './shared-change.js'
-import { SharedTransactions } from './shared-transaction.js'
 import {
+  checkCluster,
   leaseNameOf,
   PUT_PURPOSE,
   REWRITE_PURPOSE,
   type TransactionComponents,
-  type TransactionUse,
+  type WriteTransaction,
   WriteTransactions,
 } from './transaction.js'
 import { mayStayCold, type WantedCopies } from './wanted-copies.js'
-
-/** Maximum number of small files from separate calls that are batched into one write. */
-const SHARED_FILES_MAX = 256
-/**
- * Maximum number of batched writes in flight. With two, the holders can store one batch while the
- * cluster commits the other.
- */
-const SHARED_WRITES_MAX = 2
-/**
- * A batch of fewer than `files` files that takes more than `ms` is waiting for a disk's flushes, and
- * two such batches only get in each other's way.
- */
-const FLUSH_BOUND = { files: 16, ms: 20 }
-const GATHER_MS_MAX = 50
 
 /**
  * Number of attempts for a write that fails with CONTENT_GONE. Each attempt sees the current
@@ -149,21 +128,13 @@ export interface WriteInit extends RequestIds {
    * ids of the entries.
    */
   change?: SharedChange | undefined
+  /** See `SmallPut.clusterId`. */
+  clusterId?: string | undefined
   /**
    * An extra block source that is tried before the local disk and other members. Returns verified
    * bytes, or undefined if it doesn't have the block.
    */
   loadFirst?(...block: Parameters<LoadManifest>): Promise<Uint8Array | undefined>
-  /**
-   * True if all blocks are added in one call, immediately followed by the only commit. The results
-   * then omit the path and the number of copies.
-   */
-  isBatch?: boolean | undefined
-  /**
-   * True if the caller adds many entries without waiting for their outcomes. Small files then wait
-   * briefly for others to share their bundle.
-   */
-  isBulk?: boolean | undefined
   signal: AbortSignal
 }
 
@@ -171,8 +142,6 @@ interface WriteComponents extends WritesComponents {
   transactions: WriteTransactions
   holderChoice: HolderChoice
   window: ByteWindow
-  /** See `BundlesComponents.window`. */
-  smallFiles: ByteWindow
   /** See `ExtentLeasesComponents.growing`. */
   growing: Set<object>
 }
@@ -190,28 +159,6 @@ export async function repeatIfGone<T>(attempt: () => Promise<T>): Promise<T> {
       if (left === 0 || toDpsError(error).reason !== 'CONTENT_GONE') throw error
     }
   }
-}
-
-/** A small file that is queued for a batched write. */
-interface SmallFile {
-  tree: SmallTree
-  item: PutItem
-  init: Omit<WriteInit, 'change'>
-  /** Batching key. Only files with the same key can share a write. */
-  kind: string
-}
-
-function likeTheFirst(waiting: readonly SmallFile[]): SmallFile[] {
-  const batch = new Map<string, SmallFile>()
-  for (const each of waiting) {
-    // Two files with the same path must not share a command, because both would get its log index
-    // as their version.
-    const { directoryId, names } = each.item.place
-    const path = `${directoryId}/${names.join('/')}`
-    if (batch.has(path) || each.kind !== waiting[0]!.kind) continue
-    if (batch.set(path, each).size === SHARED_FILES_MAX) break
-  }
-  return [...batch.values()]
 }
 
 async function isIntact(components: WriteComponents, view: View, { bytes }: CID): Promise<boolean> {
@@ -238,30 +185,7 @@ async function isCorruptHere(
 /** Starts the writes of one node. They share a memory budget and information about slow holders. */
 export class Writes {
   readonly #components: WriteComponents
-  readonly #shared: SharedTransactions
-  /** Number of small files in the batched writes that are in flight. */
-  #smallFiles = 0
-  /** Number of small files that are queued or in flight. */
-  #smallPuts = 0
-  /**
-   * After a batch that was bound by flushes: how many puts were running, and until when the next
-   * batch waits for their clients to send more.
-   */
-  #gather: { puts: number; untilMs: number } | undefined
-  readonly #small = new Batcher<SmallFile, EntryChange>({
-    concurrency: SHARED_WRITES_MAX,
-    // A write costs as much as several files, so start a second one only if that doesn't make the
-    // batches smaller.
-    choose: (waiting) => {
-      const least = this.#gather && this.#smallFiles > 0 ? FLUSH_BOUND.files : this.#smallFiles
-      return waiting.length < least ? [] : likeTheFirst(waiting)
-    },
-    delayMs: (waiting) => {
-      const { puts = 0, untilMs = 0 } = this.#gather ?? {}
-      return waiting.length < puts ? untilMs - performance.now() : 0
-    },
-    handle: (batch) => this.#commitTogether(batch),
-  })
+  readonly #intake: Intake
 
   constructor(components: WritesComponents) {
     const { partTimeNodes } = components
@@ -271,10 +195,14 @@ export class Writes {
     )
     const transactions = new WriteTransactions(components)
     const window = new ByteWindow(memoryFor('copies'))
-    const smallFiles = new ByteWindow(memoryFor('smallFiles'))
-    const shared = { transactions, holderChoice, window, smallFiles, growing: new Set<object>() }
+    const shared = { transactions, holderChoice, window, growing: new Set<object>() }
     this.#components = { ...components, ...shared }
-    this.#shared = new SharedTransactions(transactions, components.metadata)
+    this.#intake = new Intake(this.#components, memoryFor('smallFiles'))
+  }
+
+  /** The id of the cluster that this node currently belongs to. */
+  get clusterId(): string {
+    return this.#components.metadata.status().clusterId
   }
 
   /** Returns the nodes that may hold files, including this one. */
@@ -312,89 +240,32 @@ export class Writes {
    */
   async begin(init: WriteInit): Promise<Write> {
     const purpose = init.wanted.isRewrite ? REWRITE_PURPOSE : PUT_PURPOSE
-    return new Write(
-      this.#components,
-      init,
-      await this.#components.transactions.open(purpose, init.signal),
-    )
-  }
-
-  /**
-   * Stores and commits a single-chunk file. Files that arrive while others are being committed are
-   * batched: they share one write, one message to each holder and one command, and so form a single
-   * change for `undo`.
-   *
-   * @param init.signal also aborts the other files in the batch
-   */
-  commitSmall(tree: SmallTree, item: PutItem, init: SmallFile['init']): Promise<EntryChange> {
-    const kind = JSON.stringify(init.wanted) + callerKey(init.caller)
-    this.#smallPuts++
-    return this.#small.add({ tree, item, init, kind })
-  }
-
-  /**
-   * Stores and commits a small file, a folder or a symbolic link, together with whatever else
-   * arrives at about the same time. Resolves once the data and the entry are durable.
-   *
-   * @throws the error with which the entry was rejected; the errors of {@link Write.commit}
-   */
-  async putSmall(
-    { item, blocks = [], change, ...init }: SmallPut,
-    { signal = new AbortController().signal }: AbortOptions = {},
-  ): Promise<SmallPutResult> {
-    const write = await this.begin({
-      ...init,
-      change: change === 'any' ? undefined : change,
-      signal,
-    })
+    const transaction = await this.#components.transactions.open(purpose, init.signal)
     try {
-      const cid = item.content.kind === 'file' ? cidOfBytes(item.content.fileId) : undefined
-      const [file] = cid ? await write.addSmall([{ cid, blocks }]) : []
-      const { outcome } = await write.add(item, file)
-      await write.finish()
-      return { ...(await outcome), change: write.change, newBytes: 0 }
-    } finally {
-      write.close()
+      checkCluster(transaction.name, init.clusterId)
+    } catch (error) {
+      transaction.abandon()
+      throw error
     }
+    return new Write(this.#components, init, transaction)
   }
 
-  /**
-   * Closes the transaction shared by small writes once they finish, so that its lease doesn't block
-   * garbage collection.
-   */
+  /** Stores and commits a small file, a folder or a symbolic link. See {@link Intake.put}. */
+  putSmall(put: SmallPut, options: AbortOptions = {}): Promise<SmallPutResult> {
+    return this.#intake.put(put, options)
+  }
+
+  /** Waits until a sender may read more small files into memory. See {@link Intake.ready}. */
+  readyForSmall(
+    from: Pick<SmallPut, 'caller' | 'change'>,
+    options: AbortOptions = {},
+  ): Promise<void> {
+    return this.#intake.ready(from, options)
+  }
+
+  /** Closes the intake's transaction as soon as possible, so that it doesn't block garbage collection. */
   endSharedTransaction(): void {
-    this.#shared.retire()
-  }
-
-  async #commitTogether(batch: readonly SmallFile[]): Promise<Promise<EntryChange>[]> {
-    const init = {
-      isBatch: true,
-      ...batch[0]!.init,
-      ...sharedRequestIds(batch.map(({ init }) => init)),
-    }
-    const trees = batch.map(({ tree }) => tree)
-    const bytes = trees.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    const startedMs = performance.now()
-    this.#smallFiles += batch.length
-    try {
-      return await this.#shared.run(bytes, init.signal, async (transaction) => {
-        const write = new Write(this.#components, init, transaction)
-        try {
-          const files = await write.addSmall(trees)
-          return await write.finish(batch.map(({ item }, i) => ({ item, file: files[i]! })))
-        } finally {
-          write.close()
-        }
-      })
-    } finally {
-      const [puts, nowMs] = [this.#smallPuts, performance.now()]
-      const tookMs = nowMs - startedMs
-      const isBound = puts < FLUSH_BOUND.files && tookMs > FLUSH_BOUND.ms
-      const waitMs = Math.min(tookMs / 2, GATHER_MS_MAX)
-      this.#gather = isBound ? { puts, untilMs: nowMs + waitMs } : undefined
-      this.#smallFiles -= batch.length
-      this.#smallPuts -= batch.length
-    }
+    this.#intake.endTransaction()
   }
 }
 
@@ -408,11 +279,9 @@ export class Write {
   readonly #components: WriteComponents
   readonly #signal: AbortSignal
   readonly #ids: RequestIds
-  readonly #transaction: TransactionUse
+  readonly #transaction: WriteTransaction
   readonly #leases: ExtentLeases
   readonly #copies: Copies
-  /** Undefined without an erasure code. */
-  readonly #bundles: Bundles | undefined
   readonly #commits: Commits
   readonly #loadFirst: WriteInit['loadFirst']
   /**
@@ -424,10 +293,10 @@ export class Write {
 
   constructor(
     components: WriteComponents,
-    { wanted, caller, change, loadFirst, isBatch, isBulk, signal, ...init }: WriteInit,
-    transaction: TransactionUse,
+    { wanted, caller, change, loadFirst, signal, ...init }: WriteInit,
+    transaction: WriteTransaction,
   ) {
-    const { name, lease, isShared } = transaction
+    const { name, lease } = transaction
     const ids = requestIdsOf(init)
     this.#ids = ids
     this.wanted = wanted
@@ -436,29 +305,12 @@ export class Write {
     this.#signal = signal
     this.#transaction = transaction
     this.#loadFirst = loadFirst
-    const roomBytes = isBatch ? undefined : components.holderChoice.smallestCapacityBytes()
+    const roomBytes = components.holderChoice.smallestCapacityBytes()
     const leases = new ExtentLeases(components, { name: leaseNameOf(name), lease, roomBytes })
     this.#leases = leases
-    this.#copies = new Copies(components, { leases, wanted, isBatch, ids, signal })
-    this.#bundles =
-      wanted.code &&
-      new Bundles({
-        code: wanted.code,
-        policy: wanted.policy,
-        copies: this.#copies,
-        beginAttempt: () => this.#beginCoded({ isAttempt: true }),
-        writerOf: (copies) => this.#extentWriter(() => copies),
-        window: components.smallFiles,
-        barrier: () => components.store.barrier({ signal }),
-        view: () => this.#view(),
-        signal,
-      })
+    this.#copies = new Copies(components, { leases, wanted, ids, signal })
     this.#commits = new Commits(components, {
       transaction: name,
-      isShared,
-      isBatch,
-      isBulk,
-      bundles: this.#bundles,
       lease,
       onKept: (written) => leases.noteKept(written),
       wanted,
@@ -507,7 +359,7 @@ export class Write {
       extentBytes: () => this.#leases.extentBytes,
       beginExtent: (isFirst) => this.#beginExtent(isFirst && !isContinuation),
       beginCopies: (near) => this.#copies.beginOwn(near, { needsOwn: near.length > 0 }),
-      buffered: (cid, blocks) => this.#buffered(cid, blocks),
+      addBlocks: (cid, blocks) => this.addBlocks(cid, blocks),
       addSegments: (segments) => this.#addSegments(segments),
       loader: (root) => this.loader(root),
       view: (options) => this.#view(options),
@@ -528,17 +380,6 @@ export class Write {
     return this.#extentWriter(open, code)
   }
 
-  #buffered(cid: CID, blocks: NewChunk[]): WrittenFile {
-    const sizeBytes = blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)
-    const buffered = { cid, sizeBytes, blocks }
-    let alone: Bundle | undefined
-    const end = () => {
-      alone ??= new Bundle(this.#bundles!).add(buffered)
-      return alone.end(buffered)
-    }
-    return { cid, newBytes: 0, buffered, end }
-  }
-
   /**
    * Starts an extent that will replace an existing one.
    * @param isCoded if false, the extent is stored as full copies regardless of the policy
@@ -552,8 +393,8 @@ export class Write {
     })
   }
 
-  #beginCoded(options?: { isAttempt: boolean }): ExtentCopies | undefined {
-    const copies = this.#copies.beginCoded(options)
+  #beginCoded(): ExtentCopies | undefined {
+    const copies = this.#copies.beginCoded()
     this.#placesLater ||= copies?.holders.includes(this.#components.peerId) ?? false
     return copies
   }
@@ -564,16 +405,20 @@ export class Write {
   }
 
   /**
-   * Stores files that each fit into a single chunk, sending one message to each holder for all of
-   * them.
+   * Stores a small file that is in memory, without the intake. Use it only if the file must be
+   * committed in this write's transaction, because it shares nothing with other files.
    */
-  async addSmall(trees: readonly Pick<SmallTree, 'cid' | 'blocks'>[]): Promise<WrittenFile[]> {
-    if (this.#bundles !== undefined)
-      return trees.map(({ cid, blocks }) => this.#buffered(cid, blocks.map(withOwnBytes)))
-    const extent = this.#extentWriter(() => this.#copies.beginOwn())
-    await extent.add(blocksOf(trees))
-    const cids = trees.map(({ cid }) => cid)
-    return cids.map((cid) => ({ cid, newBytes: 0, end: () => extent.end(cids) }))
+  async addBlocks(cid: CID, blocks: readonly NewChunk[]): Promise<WrittenFile> {
+    const file = { cid, blocks: blocks.map(withOwnBytes) }
+    const stored = await storeBundle(this.#copies, this.#components, [[file]])
+    const { ended, newBytes, placesLater } = await stored.get(file)!
+    this.#placesLater ||= placesLater
+    return { cid, newBytes, end: async () => ended }
+  }
+
+  /** Stores files with {@link addBlocks}. */
+  addSmall(trees: readonly Pick<SmallTree, 'cid' | 'blocks'>[]): Promise<WrittenFile[]> {
+    return Promise.all(trees.map(({ cid, blocks }) => this.addBlocks(cid, blocks)))
   }
 
   /**

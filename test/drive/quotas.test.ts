@@ -92,29 +92,27 @@ test('rejected and aborted writes leave a bounded amount of garbage in every pro
   const collect = async () => {
     for await (const _ of client.content.collect({}));
   }
-  const began = vi.spyOn(Writes.prototype, 'begin')
-  onTestFinished(() => began.mockRestore())
+  const asked = vi.spyOn(Writes.prototype, 'readyForSmall')
+  onTestFinished(() => asked.mockRestore())
   // A condition is checked before the body is stored.
   expect(await ann.put('/ann/f?version=7', randomBytes(MIB))).toBe(409)
   expect(await storedBytes()).toBe(0)
 
-  // The lease of its running request protects all that is stored from now on, until the upload is
-  // removed.
-  const [running, upload] = [
-    await ann.begin('/ann/running', 2),
-    await ann.begin('/ann/resumable', 2),
-  ]
-  const unending = new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from('1')) })
-  const interrupted = ann.append(running, unending).catch(() => {})
-  await expect.poll(() => began.mock.calls.length).toBe(3)
-  await began.mock.results[2]!.value
+  const upload = await ann.begin('/ann/resumable', 2)
+  await client.put(new Uint8Array(0), '/other')
+  // The lease of a running write protects all that is stored from now on, until it is closed.
+  const running = await (asked.mock.contexts[0] as Writes).begin({
+    wanted: { policy: 'default', copies: 1, copiesMin: 1 },
+    caller: undefined,
+    signal: new AbortController().signal,
+  })
   const wrongChecksum = async () => {
     const headers = { 'content-md5': randomBytes(16).toString('base64') }
     return (await s3.send('PUT', '/ann/f', { body: randomBytes(MIB - 1024), headers })).status
   }
   for (let count = 0; count < 9; count++) expect(await wrongChecksum()).toBe(400)
   // With the KiB that each write counts, this fills the 10 MiB exactly.
-  const rest = new Uint8Array(MIB - 4097)
+  const rest = new Uint8Array(MIB - 2048)
   expect(await ann.put('/ann/f', rest)).toBe(200)
   const { opened } = await ann.rpc('EditService/OpenWrite', { path: '/ann/f', client: 'c' })
   const { handle } = opened as { handle: string }
@@ -131,8 +129,7 @@ test('rejected and aborted writes leave a bounded amount of garbage in every pro
 
   await collect()
   expect(await ann.put('/ann/g', 'x')).toBe(FULL)
-  await ann.send('DELETE', running.headers.get('location')!)
-  await interrupted
+  running.close()
   await collect()
   expect(await ann.put('/ann/g', 'x')).toBe(200)
   expect(await storedBytes()).toBeLessThan(2 * MIB)

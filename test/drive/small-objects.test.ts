@@ -198,7 +198,9 @@ describe('a series of small objects', () => {
       leases.add(lease)
       return onStore(peerId, lease, ...rest)
     }
-    return { ...it, leases }
+    /** The open transactions that have committed something, unlike a spare one. */
+    const open = async () => (await it.open()).filter(({ change }) => change !== undefined)
+    return { ...it, open, leases }
   }
 
   test('shares a lease for three seconds, and each command is a separate change', async () => {

@@ -14,7 +14,8 @@ import { DiskFullError } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { FastCdc, fastCdcChunking } from '../../src/content/index.js'
 import { MetadataClient, MetadataMachine } from '../../src/metadata/index.js'
-import { FileWriter, Write } from '../../src/write/index.js'
+import { ExtentCopies } from '../../src/write/copies.js'
+import { FileWriter } from '../../src/write/index.js'
 import { MIB, randomBytes, seededRandom } from '../support/data.js'
 import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
@@ -234,7 +235,7 @@ describe('ApplyChanges', () => {
 
   test('applies changes that need no free space on a full disk', async () => {
     const { top, device } = await start()
-    vi.spyOn(Write.prototype, 'addSmall').mockRejectedValue(new DiskFullError('/secret is full'))
+    vi.spyOn(ExtentCopies.prototype, 'add').mockRejectedValue(new DiskFullError('/secret is full'))
     const answer = await device.apply([file(`${top}/a`, 'a'), mkdir(`${top}/d`)])
     expect(codes(answer)).toEqual(['RESOURCE_EXHAUSTED', 'OK'])
     expect(answer.outcomes[0]!.failure!.message).not.toContain('secret')

@@ -137,7 +137,17 @@ export interface NamespaceComponents {
    */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
-  writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes' | 'loader' | 'isIntact' | 'copiesOnline'>
+  writes: Pick<
+    Writes,
+    | 'begin'
+    | 'putSmall'
+    | 'readyForSmall'
+    | 'clusterId'
+    | 'nodes'
+    | 'loader'
+    | 'isIntact'
+    | 'copiesOnline'
+  >
   files: Pick<FilesService, 'open' | 'complete' | 'isPublic'>
   store: Pick<ChunkStore, 'put' | 'get'>
   known: KnownFiles

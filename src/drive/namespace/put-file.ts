@@ -2,8 +2,9 @@
  * Stores a byte stream of unknown length as one file. This is the write path for WebDAV, Nextcloud,
  * upload links, plain API uploads, upload parts and S3 objects above 64 KiB.
  *
- * Other writes have their own paths: smaller S3 objects are batched by `put-object.ts`, local files
- * go through `put-run.ts`, and uploads that save their progress in a draft go through `uploads.ts`.
+ * A file that ends within `SMALL_BYTES` goes to the intake, and a larger one gets a write of its own.
+ * Tiny S3 objects take a shortcut (`put-object.ts`), local files go through `put-run.ts`, and uploads
+ * that save their progress in a draft go through `uploads.ts`.
  */
 
 import type { CID } from 'multiformats/cid'
@@ -33,7 +34,15 @@ import {
 import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
 import type { ChunkStore } from '../../store/index.js'
-import { type Committed, copiesOfPut, type WantedCopies, type Writes } from '../../write/index.js'
+import {
+  type Committed,
+  copiesOfPut,
+  type SmallPut,
+  SmallSink,
+  type WantedCopies,
+  type Write,
+  type Writes,
+} from '../../write/index.js'
 import { destinationOf } from './paths.js'
 import {
   allowanceAt,
@@ -45,7 +54,7 @@ import {
 import type { PutFileOptions, PutOptions } from './types.js'
 
 export interface PutFileComponents {
-  writes: Pick<Writes, 'begin' | 'commitSmall' | 'nodes'>
+  writes: Pick<Writes, 'begin' | 'putSmall' | 'readyForSmall' | 'clusterId' | 'nodes'>
   metadata: StateReader
   /**
    * Source of the cluster's wall-clock time, used for the timestamps of new files.
@@ -80,6 +89,7 @@ export interface PutFileResult
  * the entry is committed. If `source` throws, nothing is committed. If the signal aborts after the
  * last byte, the file may still be committed.
  *
+ * @param call.change see `SmallPut.change`. A large file is always a change of its own
  * @throws RESOURCE_EXHAUSTED if there is not enough free space; ABORTED or ALREADY_EXISTS if the
  *   entry is not at the expected version; NOT_FOUND if the parent folder does not exist;
  *   UNAVAILABLE without a quorum, or if too few copies could be stored
@@ -89,7 +99,12 @@ export async function putFile(
   source: AsyncIterable<Uint8Array>,
   path: string,
   options: PutFileOptions,
-  { signal, caller, ...call }: CallOptions,
+  {
+    signal,
+    caller,
+    change,
+    ...call
+  }: CallOptions & { change?: Extract<SmallPut['change'], 'any'> },
 ): Promise<PutFileResult> {
   const { metadata, writes, garbageBudget, running, clock } = components
   const { version, link, hasRead = false } = options
@@ -128,29 +143,35 @@ export async function putFile(
   })
   try {
     return await running.run(signal, async (signal) => {
-      const write = await writes.begin({ wanted, caller, signal, ...requestIdsOf(call) })
+      const init = { wanted, caller, clusterId: writes.clusterId, ...requestIdsOf(call) }
+      let write: Write | undefined
+      const sink = new SmallSink(async () => {
+        write = await writes.begin({ ...init, signal })
+        return write.beginFile(options)
+      })
       const reader = new StreamReader(counted)
       try {
-        const sink = write.beginFile(options)
+        // The intake would put all small parts of a large file on this node.
+        if (options.isContinuation && wanted.code === undefined) await sink.makeLarge()
+        else await writes.readyForSmall(init, { signal })
         const ingested = await ingestOf(components, chunking, options.onRead).stream(reader, {
           signal,
           sink,
           sha256: options.sha256,
         })
         const { cid, sizeBytes, chunks } = ingested
-        const written = await sink.finish(cid, sizeBytes)
+        const written = await (await sink.large)?.finish(cid, sizeBytes)
         const entry = await entryOf(ingested)
-        const committed = await write.commit(entry.item, written, entry.caller)
-        const file = { cid, sizeBytes, chunks, newBytes: written.newBytes }
-        return {
-          ...committed,
-          ...file,
-          path: committed.path ?? at.path,
-          change: write.change,
-          wanted,
-        }
+        const committed = written
+          ? {
+              ...(await write!.commit(entry.item, written, entry.caller)),
+              change: write!.change,
+              newBytes: written.newBytes,
+            }
+          : await writes.putSmall({ ...init, ...entry, blocks: sink.blocks, change }, { signal })
+        return { ...committed, cid, sizeBytes, chunks, path: committed.path ?? at.path, wanted }
       } finally {
-        write.close()
+        write?.close()
         await reader.close()
       }
     })

@@ -1,10 +1,10 @@
 /**
- * Stores S3 objects. A small object skips the quorum read before its commit, and shares a write and
- * a command with other small objects. A batch counts as a single change for `undo`, which makes
- * this path unsuitable for files that users upload themselves.
+ * Stores S3 objects. The small objects of a caller that are committed together share a command, and
+ * therefore count as a single change for `undo`. A tiny object also skips the quorum read before its
+ * commit.
  */
 
-import { DpsError, nowNs, raceSignal, toDpsError } from '../../base/index.js'
+import { DpsError, nowNs, toDpsError } from '../../base/index.js'
 import { smallTree } from '../../ingest/index.js'
 import { basisOf, placeOf, policyOfNew, unsetAttributes, type View } from '../../metadata/index.js'
 import { requestIdsOf } from '../../observability/index.js'
@@ -15,10 +15,10 @@ import { allowanceAt, checkQuota } from './quotas.js'
 import type { PutFileOptions } from './types.js'
 
 /**
- * Maximum size, in bytes, of an object that is written in a batch with others. Up to this size, the
- * overhead of a separate write and command far exceeds the cost of storing the data.
+ * Maximum size, in bytes, of a tiny object. Up to this size, the overhead of a stream and a quorum
+ * read far exceeds the cost of storing the data.
  */
-const SMALL_BYTES_MAX = 64 * 1024
+const TINY_BYTES_MAX = 64 * 1024
 
 /**
  * Decides where and how an object is stored. The function may be called twice, and may depend only
@@ -43,12 +43,12 @@ export async function putObject(
 ): Promise<number> {
   const { metadata, writes, garbageBudget, hashes, running, clock } = components
   const { signal, caller } = call
-  const body = await readIfSmall(source)
+  const body = await readIfTiny(source)
   if (!(body instanceof Uint8Array)) {
     // A stream cannot be replayed, so it must be planned on the current state.
     const { path, ...options } = plan(await metadata.read({ signal }))
     const put = { exactly: true, hasRead: true, sha256, ...options }
-    return (await putFile(components, body, path, put, call)).version
+    return (await putFile(components, body, path, put, { ...call, change: 'any' })).version
   }
 
   const tree = await smallTree(body, hashes, undefined, sha256?.())
@@ -72,9 +72,15 @@ export async function putObject(
     return { item, wanted }
   }
   const commit = async ({ item, wanted }: ReturnType<typeof decide>, basis?: Uint8Array) => {
-    const init = { wanted, caller, signal: running.signal, ...requestIdsOf(call) }
-    const committing = writes.commitSmall(tree, { basis, ...item }, init)
-    return (await raceSignal(running.track(committing), signal)).version
+    const put = {
+      item: { basis, ...item },
+      blocks: tree.blocks,
+      wanted,
+      caller,
+      ...requestIdsOf(call),
+    }
+    const putting = (signal: AbortSignal) => writes.putSmall({ ...put, change: 'any' }, { signal })
+    return (await running.run(signal, putting)).version
   }
 
   const view = await metadata.read({ signal, stale: true })
@@ -100,17 +106,17 @@ function unlessRefused<T>(decide: () => T): T | undefined {
 }
 
 /**
- * Reads a stream into memory if it is small enough to be written in a batch.
+ * Reads a stream into memory if it is tiny.
  *
- * @returns all the data if the stream is small, or otherwise a stream that yields all the data from
+ * @returns all the data if the stream is tiny, or otherwise a stream that yields all the data from
  *   the start
  */
-async function readIfSmall(
+async function readIfTiny(
   source: AsyncIterable<Uint8Array>,
 ): Promise<Uint8Array | AsyncIterable<Uint8Array>> {
   const rest = source[Symbol.asyncIterator]()
   const pieces: Uint8Array[] = []
-  for (let bytes = 0; bytes <= SMALL_BYTES_MAX; ) {
+  for (let bytes = 0; bytes <= TINY_BYTES_MAX; ) {
     const { done, value } = await rest.next()
     if (done) return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
     pieces.push(value)

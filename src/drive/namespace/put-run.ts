@@ -2,9 +2,10 @@
  * Runs one attempt at putting a local file or folder into the namespace, and reports an event for
  * each entry.
  *
- * All entries of the attempt go through a single write, so they form one change for `undo`. The
- * folder walk does not wait for each commit: entries are added to the write and reported once they
- * are committed. The number of pending reports is bounded, so a slow consumer applies backpressure
+ * Folders, links, small files and files that the cluster already has go to the intake. Large files,
+ * and a file that is put alone, go through a write. All of them form one change for `undo`. The
+ * folder walk does not wait for each commit: entries are reported once they are committed.
+ * The number of pending reports is bounded, so a slow consumer applies backpressure
  * to the walk.
  *
  * A folder put is not atomic. If the cluster rejects one entry, that entry is reported as a notice
@@ -20,7 +21,7 @@
  * draft.
  */
 
-import { type EventQueue, toDpsError } from '../../base/index.js'
+import { DpsError, type EventQueue, toDpsError } from '../../base/index.js'
 import {
   type Chunking,
   cidOfBytes,
@@ -31,6 +32,7 @@ import {
 } from '../../content/index.js'
 import {
   attributesOf,
+  type ChunkSink,
   FolderWalker,
   type Ingested,
   type KnownFiles,
@@ -52,9 +54,23 @@ import {
   type StateReader,
   type View,
 } from '../../metadata/index.js'
-import type { UserDelays } from '../../observability/index.js'
-import type { ChunkStore } from '../../store/index.js'
-import type { FileWriter, WantedCopies, Write, Writes, WrittenFile } from '../../write/index.js'
+import { type RequestIds, requestIdsOf, type UserDelays } from '../../observability/index.js'
+import type { ChunkStore, NewChunk } from '../../store/index.js'
+import {
+  BUNDLE_ENTRIES,
+  CODED_BYTES_MIN,
+  type Committed,
+  type FileWriter,
+  isEntryRejected,
+  type SharedChange,
+  SMALL_BYTES,
+  type SmallPutResult,
+  SmallSink,
+  type WantedCopies,
+  type Write,
+  type Writes,
+  type WrittenFile,
+} from '../../write/index.js'
 import type { Drafts } from './drafts.js'
 import type { Destination } from './paths.js'
 import { attributesOfPut, fileItem, ingestOf } from './put-file.js'
@@ -73,8 +89,14 @@ const REPORTS_AHEAD_MAX = 8192
  */
 const DRAFT_BYTES_MIN = 4 * EXTENT_BYTES
 
+/**
+ * Size, in bytes, of the groups in which files go to the intake under an erasure code. The intake never
+ * waits for more files, so on idle disks a trickle of tiny ones would be stored as full copies first.
+ */
+const GROUP_BYTES = 2 * CODED_BYTES_MIN
+
 export interface PutRunComponents {
-  writes: Pick<Writes, 'begin' | 'nodes' | 'copiesOnline'>
+  writes: Pick<Writes, 'begin' | 'putSmall' | 'readyForSmall' | 'nodes' | 'copiesOnline'>
   metadata: StateReader
   store: Pick<ChunkStore, 'put'>
   known: KnownFiles
@@ -84,7 +106,7 @@ export interface PutRunComponents {
   userDelays?: UserDelays | undefined
 }
 
-export interface PutRunInit {
+export interface PutRunInit extends RequestIds {
   options: PutOptions
   view: View
   /** Log index from just before the put's first attempt. Set only for a retry. */
@@ -93,6 +115,8 @@ export interface PutRunInit {
   /** The redundancy that the storage policy requires for each file. */
   wanted: WantedCopies
   caller: Caller | undefined
+  change: SharedChange
+  clusterId: string
   push: EventQueue<PutEvent>['push']
   signal: AbortSignal
   /** Cancels the put with `reason` by aborting `signal`. */
@@ -100,6 +124,21 @@ export interface PutRunInit {
 }
 
 type Stored = Ingested & WrittenFile
+/** A file for the intake. It has no blocks if the cluster already has it. */
+type Held = Ingested & { blocks: readonly NewChunk[] | undefined }
+
+/** A folder whose entries are being added. */
+interface Parent {
+  place: Place
+  path: string
+  /** Settles once the folder is committed, and never rejects. */
+  made: Promise<unknown>
+  /** The number of the group in which it goes to the intake. */
+  group: number
+  /** Its entries that have no outcome yet. */
+  pending: Set<Promise<unknown>>
+}
+
 type EntryReport = Omit<PutAdded, 'type' | 'version' | 'replaced'>
 
 /**
@@ -127,8 +166,12 @@ export class PutRun {
   /** Number of entries that the cluster has rejected. */
   #refusals = 0
   #isFinished = false
+  /** The entries that go to the intake next, and the size of their data. */
+  #group = { number: 0, starts: [] as (() => void)[], sizeBytes: 0 }
   /** The lowest number of copies among all files stored so far. */
   #fewestCopies: number | undefined
+  /** Number of very large files being read. No group waits meanwhile, since it might take hours. */
+  #longReads = 0
 
   constructor(components: PutRunComponents, init: PutRunInit, write: Write) {
     const { chunking, push, options } = init
@@ -165,7 +208,7 @@ export class PutRun {
     this.#path = at.path
     const { done, ...expected } = planAttempt(view, at, ownFile(local), { ...options, since })
     if (done !== undefined) return this.#skipped(done, at.path)
-    return this.#put(local, at, (file) => {
+    return this.#putLarge(local, at, (file) => {
       const item = fileItem(file, at.place, attributesOf(local.stats), { ...options, ...expected })
       return this.#commitOnly(item, file, at)
     })
@@ -181,81 +224,162 @@ export class PutRun {
 
   /**
    * Creates the destination folder if necessary, and recursively adds the contents of the local
-   * folder to the write.
+   * folder.
    */
   async folder({ path: local, stats }: LocalFile, at: Destination): Promise<void> {
     const attributes = attributesOfPut(attributesOf(stats), this.#init.options)
     const { version: expected, ttlMs } = this.#init.options
-    const made = await this.#write.add({
+    const made = this.#toIntake({
       place: at.place,
       content: FOLDER,
       attributes,
       ...(expected !== undefined && { expected }),
       ...(ttlMs !== undefined && { ttlMs }),
     })
-    const { directoryId = 0, version, replaced, path = at.path } = await made.outcome
+    this.#handOver()
+    const { directoryId = 0, version, replaced, path = at.path } = await made
     this.#path = path
     if (!replaced) await this.#added({ ...folderReport(path), version, replaced })
     const place = { directoryId, names: [] }
-    await this.#children(await this.#files.list(local), place, path)
-    if (!replaced) await this.#write.add({ place, content: RESTORED, attributes })
+    const folder = { place, path, made, group: -1, pending: new Set<Promise<unknown>>() }
+    await this.#children(await this.#files.list(local), folder)
+    if (!replaced) this.#track(this.#restore(folder, directoryId, attributes))
     this.#folder = place
   }
 
-  async #subfolder({ path: local, stats }: LocalEntry, place: Place, path: string): Promise<void> {
+  async #subfolder(
+    { path: local, stats }: LocalEntry,
+    at: Destination,
+    parent: Parent,
+  ): Promise<void> {
     const children = await this.#files.list(local)
     const attributes = attributesOfPut(attributesOf(stats), this.#init.options)
-    const item = { place, content: FOLDER, attributes }
-    const { outcome } = await this.#write.add(item)
-    const made = outcome.then(
-      async ({ version, replaced, directoryId, path: now = path }) => {
-        if (!replaced) await this.#added({ ...folderReport(now), version, replaced })
+    const { number: group } = this.#group
+    const outcome = this.#toIntake({ place: at.place, content: FOLDER, attributes })
+    const made = childOf(parent, outcome)
+    const told = outcome.then(
+      async ({ version, replaced, directoryId, path = at.path }) => {
+        if (!replaced) await this.#added({ ...folderReport(path), version, replaced })
         return replaced ? undefined : directoryId
       },
-      (error) => this.#refused(path, error),
+      (error) => this.#failed(at.path, error),
     )
-    await this.#children(children, place, path)
-    // Adding entries has changed the folder's modification time, so restore it. This is not
-    // awaited, so that the walk can continue.
-    const restored = made.then(async (directoryId) => {
-      if (directoryId === undefined) return
-      const self = { directoryId, names: [] }
-      await this.#write.add({ place: self, content: RESTORED, attributes })
-    })
-    this.#track(restored)
+    told.catch(() => {})
+    const folder = { ...at, made, group, pending: new Set<Promise<unknown>>() }
+    await this.#children(children, folder)
+    // This is not awaited, so that the walk can continue.
+    await this.#pace(
+      told.then((id) => (id === undefined ? id : this.#restore(folder, id, attributes))),
+    )
   }
 
-  #children(
-    children: AsyncIterable<LocalEntry | LostEntry>,
-    { directoryId, names }: Place,
-    folder: string,
+  /** Restores the modification time of a new folder, once all of its entries have changed it. */
+  async #restore(
+    { pending }: Parent,
+    directoryId: number,
+    attributes: PutItem['attributes'],
   ): Promise<void> {
+    await Promise.all(pending)
+    const place = { directoryId, names: [] }
+    await this.#toIntake({ place, content: RESTORED, attributes }).catch((error) => {
+      if (!isEntryRejected(error)) this.#init.stop(error)
+    })
+  }
+
+  #children(children: AsyncIterable<LocalEntry | LostEntry>, parent: Parent): Promise<void> {
     const { options } = this.#init
-    const placeOf = (name: string) => ({ directoryId, names: [...names, name] })
+    const { directoryId, names } = parent.place
+    const destinationOf = (name: string) => ({
+      place: { directoryId, names: [...names, name] },
+      path: joinPath(parent.path, name),
+    })
     return this.#walker.walk<LocalEntry, void>(children, {
-      folder: (child) => this.#subfolder(child, placeOf(child.name), joinPath(folder, child.name)),
+      folder: (child) => this.#subfolder(child, destinationOf(child.name), parent),
       file: (child) => {
-        const at = { place: placeOf(child.name), path: joinPath(folder, child.name) }
-        const { policy, attributes } = options
+        const at = destinationOf(child.name)
         return this.#unlessNewer(at, ownFile(child), (expected) =>
-          this.#put(child, at, (file) => {
-            const how = { policy, attributes, ...expected }
-            const item = fileItem(file, at.place, attributesOf(child.stats), how)
-            return this.#add(item, fileReport(file, at.path), file)
-          }),
+          this.#file(child, at, expected, parent),
         )
       },
       symlink: ({ name, stats }, target) => {
         const attributes = attributesOfPut(attributesOf(stats), options)
-        const [place, path] = [placeOf(name), joinPath(folder, name)]
-        return this.#unlessNewer({ place, path }, { target }, ({ version: expected }) =>
-          this.#add(
-            { place, content: { kind: 'symlink', target }, attributes, expected },
+        const { place, path } = destinationOf(name)
+        return this.#unlessNewer({ place, path }, { target }, ({ version: expected }) => {
+          const item = {
+            place,
+            content: { kind: 'symlink' as const, target },
+            attributes,
+            expected,
+          }
+          return this.#report(
+            this.#toIntake(item),
             { ...EMPTY_REPORT, path, kind: 'symlink' },
-          ),
-        )
+            parent,
+          )
+        })
       },
     })
+  }
+
+  /** Stores a file of a folder, and starts its commit. */
+  async #file(
+    local: LocalEntry,
+    at: Destination,
+    expected: ExpectedVersion,
+    parent: Parent,
+  ): Promise<void> {
+    const { options, signal } = this.#init
+    const { policy, attributes } = options
+    const itemOf = (file: Ingested) =>
+      fileItem(file, at.place, attributesOf(local.stats), { policy, attributes, ...expected })
+    const addLarge = async (file: Stored) => {
+      // The write doesn't know what the intake has yet to commit.
+      if (parent.group === this.#group.number) this.#handOver()
+      await parent.made
+      const { outcome } = await this.#write.add(itemOf(file), file)
+      await this.#report(outcome, fileReport(file, at.path), parent, { isLarge: true })
+    }
+    const { known } = local
+    let file: Held
+    if (known !== undefined && (await this.#write.isKept(known.cid))) {
+      this.progress.skipped(known.sizeBytes)
+      file = { ...known, blocks: undefined }
+    } else if (known !== undefined || local.stats.size > SMALL_BYTES) {
+      if (local.stats.size <= EXTENT_BYTES) return this.#putLarge(local, at, addLarge)
+      this.#longReads++
+      this.#handOver()
+      return this.#putLarge(local, at, addLarge).finally(() => this.#longReads--)
+    } else {
+      const sink = new SmallSink(async () => this.#write.beginFile())
+      const ingested = await this.#read(local, sink, signal)
+      // The file may have grown since it was listed.
+      const written = await (await sink.large)?.finish(ingested.cid, ingested.sizeBytes)
+      if (written !== undefined) return addLarge({ ...ingested, ...written })
+      file = { ...ingested, blocks: sink.blocks }
+    }
+    await this.#report(this.#toIntake(itemOf(file), file.blocks), fileReport(file, at.path), parent)
+  }
+
+  /** Adds an entry to the next group for the intake, and resolves once it is committed. */
+  #toIntake(item: PutItem, blocks?: readonly NewChunk[]): Promise<SmallPutResult> {
+    const { wanted, caller, change, clusterId, signal } = this.#init
+    const put = { clusterId, item, blocks, wanted, caller, change, ...requestIdsOf(this.#init) }
+    const group = this.#group
+    const outcome = new Promise<SmallPutResult>((resolve) => {
+      group.starts.push(() => resolve(this.#components.writes.putSmall(put, { signal })))
+    })
+    for (const { bytes } of blocks ?? []) group.sizeBytes += bytes.length
+    const isFull = group.sizeBytes >= GROUP_BYTES || group.starts.length >= BUNDLE_ENTRIES
+    // Only data is worth holding back, and whatever must stay in order with it.
+    const mayWait = group.sizeBytes > 0 && wanted.code !== undefined && this.#longReads === 0
+    if (isFull || !mayWait) this.#handOver()
+    return outcome
+  }
+
+  #handOver(): void {
+    const { number, starts } = this.#group
+    this.#group = { number: number + 1, starts: [], sizeBytes: 0 }
+    for (const start of starts) start()
   }
 
   /**
@@ -287,21 +411,41 @@ export class PutRun {
     return this.#added({ ...entry, cid: formatCid(cid), sizeBytes })
   }
 
-  /**
-   * Adds an entry to the write and reports it once it is committed. Does not wait for the commit
-   * unless too many reports are pending.
-   */
-  async #add(item: PutItem, said: EntryReport, file?: WrittenFile): Promise<void> {
-    const { outcome } = await this.#write.add(item, file)
+  /** Reports an entry once it is committed. Waits only if the walk is too far ahead. */
+  #report(
+    outcome: Promise<Committed & { newBytes?: number }>,
+    said: EntryReport,
+    parent: Parent,
+    { isLarge = false } = {},
+  ): Promise<void> {
+    childOf(parent, outcome)
     const told = outcome.then(
-      ({ version, replaced, unchanged = false, updated = false, path = said.path, copies }) => {
-        if (file !== undefined) this.#countCopies(copies)
-        return this.#added({ ...said, path, version, replaced, unchanged, updated })
+      ({
+        version,
+        replaced,
+        unchanged = false,
+        updated = false,
+        path = said.path,
+        copies,
+        newBytes = said.newBytes,
+      }) => {
+        if (said.kind === 'file') this.#countCopies(copies)
+        return this.#added({ ...said, path, newBytes, version, replaced, unchanged, updated })
       },
-      (error) => this.#refused(said.path, error),
+      // If a command of the write fails as a whole, the write itself throws.
+      (error) => (isLarge ? this.#refused(said.path, error) : this.#failed(said.path, error)),
     )
-    this.#track(told.then(() => {}))
-    if (this.#reporting.size >= REPORTS_AHEAD_MAX) await Promise.race(this.#reporting)
+    return this.#pace(told)
+  }
+
+  async #pace(told: Promise<void>): Promise<void> {
+    const { signal } = this.#init
+    this.#track(told)
+    if (this.#reporting.size >= REPORTS_AHEAD_MAX) {
+      this.#handOver()
+      await this.#reporting.values().next().value
+    }
+    await this.#components.writes.readyForSmall(this.#init, { signal })
   }
 
   #track(told: Promise<void>): void {
@@ -315,12 +459,10 @@ export class PutRun {
 
   /** Waits until everything is committed, closes the transaction, and reports the summary. */
   async end(): Promise<void> {
-    // Reporting a folder may add another entry that restores its modification time, so loop until
-    // nothing is pending.
-    while (this.#reporting.size > 0) {
-      await this.#write.drain()
-      await Promise.all(this.#reporting)
-    }
+    this.#handOver()
+    await this.#write.drain()
+    await Promise.all(this.#reporting)
+    this.#init.signal.throwIfAborted()
     if (!this.#isFinished) await this.#write.finish()
     if (this.#folder !== undefined) {
       const view = await this.#metadata.read({ stale: true })
@@ -330,7 +472,7 @@ export class PutRun {
     await this.#init.push({
       type: 'summary',
       path: this.#path,
-      change: this.#write.change,
+      change: this.#init.change.number,
       files,
       directories,
       symlinks,
@@ -347,16 +489,17 @@ export class PutRun {
 
   /** Releases the write and abandons any entries that were not committed. Must be called last. */
   close(): void {
+    if (this.#reporting.size > 0) this.#init.stop(new DpsError('CANCELLED', 'the put has ended'))
     this.progress.end()
     this.#write.close()
   }
 
   /**
-   * Stores a local file's data, through a draft if the file is large.
+   * Stores a local file's data with the write, through a draft if the file is large.
    *
    * @param add adds the stored file's entry to the write
    */
-  async #put(
+  async #putLarge(
     local: LocalFile,
     { place, path }: Destination,
     add: (file: Stored) => Promise<void>,
@@ -383,13 +526,23 @@ export class PutRun {
     sink: Pick<FileWriter, 'add' | 'finish'>,
     signal: AbortSignal,
   ): Promise<Stored> {
-    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink })
+    const { isKnown, ...ingested } = await this.#read(file, sink, signal)
     const { cid, sizeBytes } = ingested
     const written = await (isKnown
       ? this.#write.addStored(cid, sizeBytes)
       : sink.finish(cid, sizeBytes))
-    if (changed) this.#notice('CHANGED', `${file.path} changed while it was being read`, file.path)
     return { ...ingested, ...written, ...(isKnown && { newBytes: 0 }) }
+  }
+
+  /** Passes a file's blocks to `sink`, unless the file is unchanged and already stored. */
+  async #read(
+    file: LocalFile,
+    sink: ChunkSink,
+    signal: AbortSignal,
+  ): Promise<Ingested & { isKnown: boolean }> {
+    const { ingested, changed, isKnown } = await this.#files.store(file, { signal, sink })
+    if (changed) this.#notice('CHANGED', `${file.path} changed while it was being read`, file.path)
+    return { ...ingested, isKnown }
   }
 
   async #added({ unchanged, updated, ...entry }: Omit<PutAdded, 'type'>): Promise<void> {
@@ -405,10 +558,13 @@ export class PutRun {
     })
   }
 
-  /**
-   * Reports that the cluster rejected one entry. Failures of the put as a whole are thrown by its
-   * commits instead.
-   */
+  /** Handles an error of the intake. Unless it concerns only this entry, it ends the put. */
+  #failed(path: string, error: unknown): undefined {
+    if (!isEntryRejected(error)) this.#init.stop(error)
+    return this.#refused(path, error)
+  }
+
+  /** Reports that the cluster rejected one entry. */
   #refused(path: string, error: unknown): undefined {
     if (this.#init.signal.aborted) return undefined
     const { code, message } = toDpsError(error)
@@ -425,6 +581,14 @@ export class PutRun {
 const FOLDER = { kind: 'directory' as const }
 const RESTORED = { kind: 'directory' as const, restore: true }
 const EMPTY_REPORT = { cid: '', sizeBytes: 0, chunks: 0, newBytes: 0 }
+
+/** Counts an entry as pending in its folder. Resolves once it has an outcome, and never rejects. */
+function childOf({ pending }: Parent, outcome: Promise<unknown>): Promise<unknown> {
+  const end = () => pending.delete(settled)
+  const settled: Promise<unknown> = outcome.then(end, end)
+  pending.add(settled)
+  return settled
+}
 
 type FileFacts = Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks' | 'newBytes'>
 

@@ -28,7 +28,7 @@ import {
 } from '../../metadata/index.js'
 import { requestIdsOf } from '../../observability/index.js'
 import type { CallOptions } from '../../read/index.js'
-import { copiesOfPut, repeatIfGone } from '../../write/index.js'
+import { copiesOfPut, repeatIfGone, SharedChange } from '../../write/index.js'
 import { destinationOf, folderDestinationOf } from './paths.js'
 import { fileItem, type PutFileComponents, type PutFileResult, putFile } from './put-file.js'
 import { addedFile, copiesSummary, PutRun, type PutRunComponents } from './put-run.js'
@@ -77,7 +77,8 @@ export function putPath(
         push,
         caller,
         wanted,
-        isBulk: true,
+        change: new SharedChange(),
+        clusterId: components.writes.clusterId,
         signal: controller.signal,
         stop,
         ...requestIdsOf(call),

@@ -12,7 +12,7 @@
  * or replaced.
  *
  * The changes in one call are independent of each other, and each has its own outcome. New entries
- * with the same storage policy share a write, while moves, removals and attribute changes run as
+ * go to the intake together, while moves, removals and attribute changes run as
  * separate, concurrent commands.
  *
  * All calls of one sync pass share a change number, so that the pass can be undone as a whole. This
@@ -40,12 +40,12 @@ import {
   fastCdcChunking,
   fileChunks,
   type HashPool,
+  type SlabPool,
 } from '../../content/index.js'
-import { smallTree } from '../../ingest/index.js'
+import { StreamReader, smallTree } from '../../ingest/index.js'
 import {
   type Caller,
   callerKey,
-  DEFAULT_POLICY,
   type EntryInfo,
   epochPosition,
   isBeforeOldestEpoch,
@@ -65,9 +65,17 @@ import {
 import { type RequestIds, requestIdsOf } from '../../observability/index.js'
 import type { FilesService } from '../../publishing/index.js'
 import { type CallOptions, getIfIntact } from '../../read/index.js'
-import type { ChunkStore } from '../../store/index.js'
-import { copiesOfPut, SharedChange, type Write, type Writes } from '../../write/index.js'
+import type { ChunkStore, NewChunk } from '../../store/index.js'
+import {
+  copiesOfPut,
+  SharedChange,
+  type SmallPut,
+  type Write,
+  type Writes,
+  withOwnBytes,
+} from '../../write/index.js'
 import { pathInfo } from './paths.js'
+import { ingestOf } from './put-file.js'
 import { allowanceAt, checkQuota, type GarbageBudget } from './quotas.js'
 import { entryAt, exactFile, placeIn, planEdit, planPut } from './sync-plan.js'
 import type {
@@ -112,9 +120,10 @@ const CHUNKS_PAGE = 4096
 const HASHED_BYTES = 4 * 1024 * 1024
 
 export interface SyncComponents {
-  store: Pick<ChunkStore, 'get'>
+  store: Pick<ChunkStore, 'get' | 'put'>
   hashes: HashPool
-  uploads: Pick<Uploads, 'receive' | 'store'>
+  slabs: SlabPool
+  uploads: Pick<Uploads, 'receive'>
   /**
    * Source of the cluster's wall-clock time, used for the timestamps of new files.
    *
@@ -122,7 +131,7 @@ export interface SyncComponents {
    */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
-  writes: Pick<Writes, 'begin' | 'loader'>
+  writes: Pick<Writes, 'putSmall' | 'loader'>
   files: Pick<FilesService, 'open'>
   garbageBudget: GarbageBudget
   running: RunningOperations
@@ -139,13 +148,8 @@ interface SyncCall extends RequestIds {
   signal: AbortSignal
 }
 
-/** A new entry that is waiting to be added to a write. */
-interface NewEntry {
-  item: Omit<PutItem, 'content'>
-  /** The data for a file, or the description of a folder or symbolic link. */
-  content: Uint8Array | PutItem['content']
-  settle(outcome: Promise<SyncOutcome>): void
-}
+/** A new entry, apart from what it contains. */
+type NewItem = Omit<PutItem, 'content'>
 
 /**
  * Handles the requests of sync clients. All reads are linearizable. If a call covers several
@@ -210,30 +214,34 @@ export class Sync {
     return this.#inPass(options, (call) => {
       checkSize(changes.map(({ data }) => data?.length ?? 0))
       const limit = new Limit(COMMANDS_AT_ONCE)
-      /**
-       * New entries, grouped by policy. Folders and links get a separate write, so that a full disk
-       * does not block them.
-       */
-      const writes = new Map<string | undefined, NewEntry[]>()
+      const hashing: Promise<unknown>[] = []
+      // The files enter the intake together, so that they share a bundle.
+      const hashed = Promise.resolve().then(() => Promise.allSettled(hashing))
       const outcomes = changes.map(async (change) => {
-        const { kind } = change
+        const { kind, data = new Uint8Array(0), target = '' } = change
         if (kind !== 'mkdir' && kind !== 'symlink' && kind !== 'file')
           return limit.run(() => this.#edit(change, call))
         const { replaced, ...item } = planPut(call.view, { ...change, kind }, this.#clock)
-        const { data = new Uint8Array(0), target = '' } = change
-        if (kind === 'file') {
-          const room = allowanceAt(call.view, item.place, call)
-          checkQuota(room, data.length)
-          this.#components.garbageBudget.takeWrite(room, data.length)
+        if (kind !== 'file') {
+          const content = kind === 'mkdir' ? FOLDER : { kind, target }
+          // Without a policy, it doesn't wait for the files if the disks are full.
+          return this.#putSmall({ item: { ...item, content }, wanted: undefined }, call)
         }
-        const policy = kind === 'file' ? policyOf(call.view, item, replaced) : undefined
-        const content = kind === 'file' ? data : kind === 'mkdir' ? FOLDER : { kind, target }
-        const entries = writes.get(policy) ?? []
-        writes.set(policy, entries)
-        return new Promise<SyncOutcome>((settle) => entries.push({ item, content, settle }))
+        const room = allowanceAt(call.view, item.place, call)
+        checkQuota(room, data.length)
+        this.#components.garbageBudget.takeWrite(room, data.length)
+        const wanted = copiesOfPut(call.view, policyOf(call.view, item, replaced))
+        const splitting = this.#split(data, call.signal)
+        hashing.push(splitting)
+        await hashed
+        const { cid, sha256, blocks } = await splitting
+        const content = fileContent(cid, { sizeBytes: data.length, sha256 })
+        return {
+          ...(await this.#putSmall({ item: { ...item, content }, blocks, wanted }, call)),
+          cid,
+        }
       })
-      const written = [...writes].map(([policy, entries]) => this.#putAll(entries, policy, call))
-      return { outcomes, ended: Promise.all(written) }
+      return { outcomes }
     })
   }
 
@@ -388,52 +396,29 @@ export class Sync {
     return { id: directoryId, version }
   }
 
-  /**
-   * Stores and commits new entries in one write, and settles the outcome of each. Never rejects.
-   */
-  async #putAll(
-    entries: readonly NewEntry[],
-    policy: string | undefined,
+  async #putSmall(
+    put: Pick<SmallPut, 'item' | 'blocks' | 'wanted'>,
     call: SyncCall,
-  ): Promise<void> {
-    let write: Write | undefined
-    try {
-      write = await this.#begin(policy ?? DEFAULT_POLICY, call)
-      const files = entries.flatMap(({ content }) => (content instanceof Uint8Array ? content : []))
-      const stored = await this.#storeAll(files, write, call.signal)
-      // Add all entries synchronously, so that the command that commits them also finishes the
-      // write.
-      for (const [at, { item, content, settle }] of entries.entries())
-        settle(commit(write, item, content instanceof Uint8Array ? stored[at]! : content))
-      await write.finish()
-    } catch (error) {
-      const failure = Promise.reject(error)
-      failure.catch(() => {})
-      // This has no effect on outcomes that are already settled.
-      for (const { settle } of entries) settle(failure)
-    } finally {
-      write?.close()
-    }
+  ): Promise<SyncOutcome> {
+    const { change, caller, clusterId, signal } = call
+    const init = { ...put, clusterId, change, caller, ...requestIdsOf(call) }
+    const { id, version } = await this.#components.writes.putSmall(init, { signal })
+    return { id: id!, version }
   }
 
-  async #storeAll(
-    files: readonly Uint8Array[],
-    write: Write,
-    signal: AbortSignal,
-  ): Promise<StoredParts[]> {
-    const small = files.filter(({ length }) => length <= ONE_CHUNK_BYTES)
-    const trees = await Promise.all(small.map((bytes) => smallTree(bytes, this.#components.hashes)))
-    const written = trees.length === 0 ? [] : await write.addSmall(trees)
-    const stored: StoredParts[] = []
-    let next = 0
-    for (const bytes of files) {
-      const sizeBytes = bytes.length
-      if (sizeBytes > ONE_CHUNK_BYTES)
-        stored.push(await this.#components.uploads.store(bytes, write, signal))
-      else
-        stored.push({ file: written[next]!, sizeBytes, chunks: 1, sha256: trees[next++]!.digest })
+  /** Splits a small file into its chunks and manifests. */
+  async #split(bytes: Uint8Array, signal: AbortSignal) {
+    if (bytes.length <= ONE_CHUNK_BYTES) {
+      const { cid, digest, blocks } = await smallTree(bytes, this.#components.hashes)
+      return { cid, sha256: digest, blocks }
     }
-    return stored
+    const blocks: NewChunk[] = []
+    const sink = {
+      add: async (some: readonly NewChunk[]) => void blocks.push(...some.map(withOwnBytes)),
+    }
+    const ingest = ingestOf(this.#components, fastCdcChunking())
+    const { cid, sha256 } = await ingest.stream(new StreamReader(only(bytes)), { signal, sink })
+    return { cid, sha256, blocks }
   }
 
   async #upload(
@@ -453,11 +438,6 @@ export class Sync {
       if (outcome.status === 'rejected') throw outcome.reason
       return outcome.value
     })
-  }
-
-  #begin(policy: string, { view, change, caller, signal, ...call }: SyncCall): Promise<Write> {
-    const wanted = copiesOfPut(view, policy)
-    return this.#components.writes.begin({ wanted, change, caller, signal, ...requestIdsOf(call) })
   }
 
   async #bytesOf(
@@ -528,11 +508,7 @@ const FOLDER = { kind: 'directory' as const }
  * Returns the storage policy for a synced file. An edited file keeps its own policy if it has one,
  * as it does in a mount.
  */
-function policyOf(
-  view: View,
-  { place }: NewEntry['item'],
-  replaced: EntryInfo | undefined,
-): string {
+function policyOf(view: View, { place }: NewItem, replaced: EntryInfo | undefined): string {
   return policyOfNew(view, place, ownPolicy(replaced?.kind === 'file' ? replaced : undefined))
 }
 
@@ -542,21 +518,23 @@ function policyOf(
  */
 async function commit(
   write: Write,
-  item: NewEntry['item'],
-  what: StoredParts | PutItem['content'],
+  item: NewItem,
+  { file, chunks: _, ...known }: StoredParts,
 ): Promise<SyncOutcome> {
-  const {
-    file,
-    chunks: _,
-    ...known
-  } = 'file' in what ? what : { file: undefined, sizeBytes: 0, chunks: 0 }
-  const content =
-    'file' in what
-      ? { kind: 'file' as const, fileId: what.file.cid.bytes, policy: SAME_POLICY, ...known }
-      : what
-  const { outcome } = await write.add({ ...item, content }, file)
+  const { outcome } = await write.add({ ...item, content: fileContent(file.cid, known) }, file)
   const { id, version } = await outcome
-  return { id: id!, version, ...(file && { cid: file.cid }) }
+  return { id: id!, version, cid: file.cid }
+}
+
+function fileContent(
+  cid: CID,
+  known: Pick<StoredParts, 'sizeBytes' | 'sha256'>,
+): PutItem['content'] {
+  return { kind: 'file', fileId: cid.bytes, policy: SAME_POLICY, ...known }
+}
+
+async function* only(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  yield bytes
 }
 
 /**

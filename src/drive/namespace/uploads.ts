@@ -38,7 +38,6 @@ import {
   type EmitManifest,
   FileMap,
   FileTreeBuilder,
-  fastCdcChunking,
   type HashPool,
   type LoadManifest,
   MIN_CHUNK_BYTES,
@@ -224,19 +223,6 @@ export class Uploads {
       write.close()
     }
   }
-
-  /** Stores an in-memory file, using the same chunking as a sync upload. */
-  async store(bytes: Uint8Array, write: Write, signal: AbortSignal): Promise<StoredParts> {
-    const sink = write.beginFile()
-    const reader = new StreamReader(only(bytes))
-    const ingest = ingestOf(this.#components, fastCdcChunking())
-    const { cid, sizeBytes, chunks, sha256 } = await ingest.stream(reader, { signal, sink })
-    return { file: await sink.finish(cid, sizeBytes), sizeBytes, chunks, sha256 }
-  }
-}
-
-async function* only(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes
 }
 
 function draftOf(

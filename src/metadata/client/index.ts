@@ -15,4 +15,5 @@ export {
 export { explainNoQuorum, type QuorumLoss, RECOVER_HINT, SUPERSEDED_HINT } from './no-quorum.js'
 export { type Metadata, MetadataOnDemand } from './on-demand.js'
 export { ClusterClient, ClusterServer, type Peers } from './peers.js'
+export { clusterChangedError } from './pending-command.js'
 export { QuorumContact } from './quorum-contact.js'

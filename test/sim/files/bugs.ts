@@ -47,11 +47,19 @@ export const FILES_BUGS: readonly Mutation[] = [
   },
   {
     name: 'a put is acknowledged before its file survives a power cut',
-    patches: patch(
-      'write/commits.ts',
-      'this.#components.store.barrier(this.#init), ...files.map(end)',
-      '...files.map(end)',
-    ),
+    patches: [
+      ...patch(
+        'write/commits.ts',
+        'this.#components.store.barrier(this.#init), ...files.map(end)',
+        '...files.map(end)',
+      ),
+      ...patch(
+        'write/bundles.ts',
+        'copies.isOwn && all.components.store.barrier({ signal })',
+        'false',
+      ),
+      ...patch('write/copies.ts', '      isLast,\n', ''),
+    ],
   },
   {
     name: 'a put counts holders that it has left behind',
