@@ -7,10 +7,10 @@ import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_pr
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ROOT, tempPath, track } from './harness.js'
+import { execute, ROOT, tempPath, track } from './harness.js'
 import type { LineShape } from './slow-line.js'
 
-const ADDRESSES = { home: '10.215.0.1', away: '10.215.0.2' }
+export const ADDRESSES = { home: '10.215.0.1', away: '10.215.0.2' }
 export type Side = keyof typeof ADDRESSES
 
 let made = 0
@@ -67,4 +67,21 @@ export class FarLine {
   prefix(side: Side): string[] {
     return ['nsenter', `--net=/run/netns/${this.#name}${side}`]
   }
+}
+
+/**
+ * Sends a request with curl from the side that has this {@link FarLine.prefix}, and parses the JSON
+ * of the response. A request with a body is a POST.
+ */
+export async function requestOn<T>(
+  prefix: readonly string[],
+  url: string,
+  headers: Record<string, string>,
+  body?: unknown,
+): Promise<T> {
+  const [command, ...words] = [...prefix, 'curl', '-sSf', '--noproxy', '*', url]
+  for (const [name, value] of Object.entries({ ...headers, 'content-type': 'application/json' }))
+    words.push('-H', `${name}: ${value}`)
+  if (body !== undefined) words.push('-d', JSON.stringify(body))
+  return JSON.parse((await execute(command!, words)) || 'null')
 }

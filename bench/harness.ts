@@ -141,6 +141,21 @@ export function smallFiles(count: number): string {
   return folder
 }
 
+/** Replaces a folder with one that has a file of random bytes for each size, and returns its path. */
+export function randomFolder(
+  root: string,
+  sizesBytes: readonly number[],
+  perFolder = sizesBytes.length,
+): string {
+  fs.rmSync(root, { recursive: true, force: true })
+  for (const [n, size] of sizesBytes.entries()) {
+    const below = perFolder < sizesBytes.length ? `${Math.floor(n / perFolder)}` : ''
+    fs.mkdirSync(path.join(root, below), { recursive: true })
+    fs.writeFileSync(path.join(root, below, `${n}`), randomFillSync(Buffer.allocUnsafe(size)))
+  }
+  return root
+}
+
 export interface BenchNode {
   dataDir: string
   peerId: string

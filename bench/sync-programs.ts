@@ -9,6 +9,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { portOf } from './cluster-meter.js'
+import { requestOn } from './far-line.js'
 import { BIN, commandOf, startNode, tempPath, track } from './harness.js'
 import { freePorts } from './s3-servers.js'
 
@@ -107,14 +108,22 @@ export async function ownSetup(bin = BIN): Promise<SyncSetup> {
 const API_KEY = 'bench'
 const OPTIONS_OFF = ['globalAnnounce', 'localAnnounce', 'relays', 'nat', 'crashReporting']
 
+/** A computer's IP address, and the words with which a command on it must begin. */
+export interface SyncHost {
+  address: string
+  prefix: readonly string[]
+}
+
 class Syncthing extends SyncComputer {
   id = ''
   other = this as Syncthing
   readonly port: number
   readonly #guiPort: number
+  readonly #host: SyncHost
 
-  constructor([port, guiPort]: number[]) {
+  constructor([port, guiPort]: number[], host: SyncHost = { address: '127.0.0.1', prefix: [] }) {
     super()
+    this.#host = host
     this.port = port!
     this.#guiPort = guiPort!
   }
@@ -129,7 +138,7 @@ class Syncthing extends SyncComputer {
     const file = path.join(this.home, 'config.xml')
     const options = {
       ...Object.fromEntries(OPTIONS_OFF.map((name) => [`${name}Enabled`, 'false'])),
-      listenAddress: `tcp://127.0.0.1:${this.port}`,
+      listenAddress: `tcp://${this.#host.address}:${this.port}`,
       urAccepted: '-1',
       autoUpgradeIntervalH: '0',
       stunKeepaliveStartS: '0',
@@ -140,23 +149,24 @@ class Syncthing extends SyncComputer {
       if (!element.test(text)) throw new Error(`the settings of Syncthing have no ${name}`)
       text = text.replace(element, `<${name}>${value}<`)
     }
-    const device = `<device id="${other.id}"><address>tcp://127.0.0.1:${other.port}</address></device>`
+    const device = `<device id="${other.id}"><address>tcp://${other.#host.address}:${other.port}</address></device>`
     fs.writeFileSync(file, text.replace('<gui ', `${device}<gui `))
   }
 
   start(): void {
     const gui = [`--gui-address=127.0.0.1:${this.#guiPort}`, `--gui-apikey=${API_KEY}`]
+    const [command, ...words] = [...this.#host.prefix, 'syncthing', 'serve', '--no-browser']
     // With this variable, it is one process.
-    this.spawn('syncthing', ['serve', '--home', this.home, '--no-browser', ...gui], {
-      STMONITORED: '1',
-    })
+    this.spawn(command!, [...words, '--home', this.home, ...gui], { STMONITORED: '1' })
   }
 
   // biome-ignore lint/suspicious/noExplicitAny: JSON of another program
   async #rest(route: string, body?: unknown): Promise<any> {
     const request = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }
     const url = `http://127.0.0.1:${this.#guiPort}/rest/${route}`
-    const response = await fetch(url, { headers: { 'x-api-key': API_KEY }, ...request })
+    const headers = { 'x-api-key': API_KEY }
+    if (this.#host.prefix.length > 0) return requestOn(this.#host.prefix, url, headers, body)
+    const response = await fetch(url, { headers, ...request })
     const text = await response.text()
     if (!response.ok) throw new Error(`${route}: ${text}`)
     return text && JSON.parse(text)
@@ -184,11 +194,11 @@ class Syncthing extends SyncComputer {
   }
 }
 
-export async function syncthingSetup(): Promise<SyncSetup> {
+export async function syncthingSetup(hosts: readonly SyncHost[] = []): Promise<SyncSetup> {
   const ports = await freePorts(4)
   const computers: [Syncthing, Syncthing] = [
-    new Syncthing(ports.slice(0, 2)),
-    new Syncthing(ports.slice(2)),
+    new Syncthing(ports.slice(0, 2), hosts[0]),
+    new Syncthing(ports.slice(2), hosts[1]),
   ]
   for (const computer of computers) await computer.generate()
   computers[0].connectTo(computers[1])
