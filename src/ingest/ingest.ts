@@ -11,6 +11,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, childController, copyBytes, copyOf } from '../base/index.js'
 import {
   AUTO_CHUNKING,
+  boundaryAfter,
   type Chunking,
   type Cutter,
   cutterFor,
@@ -314,12 +315,13 @@ export class Ingest {
 export interface SmallTree extends Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks'> {
   /** SHA-256 of the file's data. */
   digest: Digest
-  /** The file's only chunk and its manifest. Storing both in one call is faster for small files. */
+  /** The file's chunks and its manifest. Storing them in one call is faster for small files. */
   blocks: readonly NewChunk[]
 }
 
 /**
- * Hashes a single-chunk file and builds its manifest.
+ * Hashes a file that is in memory, and builds its manifest. With content-defined chunking, it must
+ * fit into a single chunk.
  *
  * @param known the file's SHA-256, if the caller already has it
  */
@@ -334,9 +336,14 @@ export async function smallTree(
     blocks.push({ ...block, kind: 'manifest' })
   })
   const digest = known ?? (await hashes.digest(bytes))
-  if (bytes.length > 0) {
-    blocks.push({ digest, bytes, kind: 'chunk' })
-    await builder.add(digest, bytes.length)
+  for (let at = 0; at < bytes.length; ) {
+    const end = chunking.kind === 'fixed' ? boundaryAfter(chunking, at) : bytes.length
+    const isWhole = at === 0 && end >= bytes.length
+    const chunk = isWhole ? bytes : bytes.subarray(at, end)
+    const ofChunk = isWhole ? digest : await hashes.digest(chunk)
+    blocks.push({ digest: ofChunk, bytes: chunk, kind: 'chunk' })
+    await builder.add(ofChunk, chunk.length)
+    at = end
   }
   return { ...(await builder.finish(digest)), digest, blocks }
 }

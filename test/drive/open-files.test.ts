@@ -41,6 +41,51 @@ test('open files: others see a new file after it is closed', async () => {
   expect(await textAt(node, '/a')).toBe('hello there')
 })
 
+test('open files: small files that are closed together reach the intake from memory, in one command', async () => {
+  const world = await NamespaceWorld.create()
+  const { editing, namespace, writes } = await world.start()
+  const bodies = [0, MIB + 1, ...Array(30).fill(KIB)].map((size, n) => Buffer.alloc(size, n))
+  const handles = []
+  for (const [n, bytes] of bodies.entries()) {
+    const { handle } = await editing.open(`/${n}`, NEW)
+    if (bytes.length > 0) await handle.named.file.write(0, [{ length: bytes.length, bytes }])
+    handles.push(handle)
+  }
+  const [put, putSmall] = [vi.spyOn(world.store, 'put'), vi.spyOn(writes, 'putSmall')]
+  world.metadata.commands.length = 0
+  vi.useFakeTimers({ toFake: ['setTimeout', 'Date'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const closed = Promise.all(handles.map((handle) => editing.close(handle)))
+  await vi.advanceTimersByTimeAsync(100)
+  vi.useRealTimers()
+  await closed
+  expect(putSmall).toHaveBeenCalledTimes(bodies.length)
+  expect(world.metadata.commands.filter(({ type }) => type === 'put')).toHaveLength(1)
+  const stored = put.mock.calls.flatMap(([blocks]) => blocks)
+  expect(stored.filter(({ bytes }) => bytes.length === KIB)).toHaveLength(30)
+  await collect(namespace.putStream(pieces(bodies[1]!, MIB), '/put'))
+  expect((await namespace.stat('/1')).cid).toEqual((await namespace.stat('/put')).cid)
+})
+
+test('open files: commits in quick succession are undone together, whether they use the intake or not', async () => {
+  const node = await (await NamespaceWorld.create()).start()
+  const { editing, namespace } = node
+  await collect(namespace.putStream(pieces(Buffer.from('old'), MIB), '/edited'))
+  vi.useFakeTimers({ toFake: ['setTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  for (const path of ['/first', '/edited', '/last']) {
+    const { handle } = await editing.open(path, NEW)
+    await handle.named.file.write(0, bytesOf('b'))
+    await editing.sync(handle)
+  }
+  vi.useRealTimers()
+  expect(await textAt(node, '/edited')).toBe('bld')
+  await collect(namespace.past.undo({}))
+  expect(await textAt(node, '/edited')).toBe('old')
+  for (const path of ['/first', '/last'])
+    await expect(namespace.stat(path)).rejects.toMatchObject({ code: 'NOT_FOUND' })
+})
+
 test('open files: stored bytes are freed, unless a reader or a commit still needs them', async () => {
   const node = await (await NamespaceWorld.create()).start()
   const { handle } = await node.editing.open('/a', NEW)

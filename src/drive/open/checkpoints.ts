@@ -20,7 +20,7 @@ import {
   removePart,
   unscoped,
 } from '../namespace/part-folders.js'
-import { LEASE_TTL_MS } from './small-files.js'
+import { LEASE_TTL_MS } from './shared-lease.js'
 
 const PART = 'content'
 

@@ -217,6 +217,7 @@ function endOf({ offset, length }: FileRange, end: number): number {
   return Math.min(offset + length, end)
 }
 
-function memoryOf(pieces: readonly FileRange[]): number {
+/** Returns the number of bytes that the pieces hold in memory. */
+export function memoryOf(pieces: readonly FileRange[]): number {
   return pieces.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0)
 }

@@ -7,7 +7,8 @@
  * take up too much memory or form too many pieces, they are flushed to the local chunk store as a
  * composed file that shares its unchanged chunks with the previous version. If the local staging
  * space fills up, they are moved into the cluster, so that a file can be larger than this node's
- * disk. Writers are blocked when flushing falls too far behind.
+ * disk. Writers are blocked when flushing falls too far behind. A small file that was written whole
+ * is committed straight from memory.
  *
  * Other nodes must never see a half-written file. A commit therefore publishes only a finished
  * state, which is the snapshot that `finish` takes when a client closes or syncs the file. Writes
@@ -44,6 +45,7 @@ import {
   openRoot,
   seekInFile,
 } from '../../content/index.js'
+import { blocksOf, type SmallTree, smallTree } from '../../ingest/index.js'
 import {
   type Attributes,
   contentOf,
@@ -54,20 +56,20 @@ import {
 import type { Log } from '../../observability/index.js'
 import type { FilesService } from '../../publishing/index.js'
 import { composeStoreOf, keepManifests } from '../../read/index.js'
-import type { ChunkStore, Lease, NewChunk, References } from '../../store/index.js'
+import type { ChunkStore, Lease, References } from '../../store/index.js'
 import { PUT_PURPOSE, SMALL_BYTES, type Writes } from '../../write/index.js'
 import { Contents } from './contents.js'
 import {
   FileLayout,
   type FileRange,
+  memoryOf,
   type NewRange,
   partOf,
   type StoredContent,
   settled,
 } from './layout.js'
 import { fetchAllButBases, type RemoteBaseComponents } from './remote-base.js'
-import { SharedLease } from './shared-lease.js'
-import { LEASE_TTL_MS, type SmallFiles } from './small-files.js'
+import { LEASE_TTL_MS, SharedLease } from './shared-lease.js'
 import type { StagedState, Staging } from './staging.js'
 
 /** Maximum length of one read, in bytes, so that the response fits into memory. */
@@ -101,7 +103,6 @@ export interface OpenFileComponents extends RemoteBaseComponents {
   hashes: HashPool
   writes: Pick<Writes, 'loader'>
   log: Log
-  small: Pick<SmallFiles, 'store'>
   staging: Staging
   /**
    * Total number of bytes that all open files hold in memory. The counter is shared between them.
@@ -126,8 +127,6 @@ export interface FlushedFile extends StoredContent {
   sizeBytes: number
   /** SHA-256 of the whole file, if its manifest contains one. */
   sha256: Uint8Array | undefined
-  /** All of the file's chunks and manifests. Set only for a small new file. */
-  blocks?: readonly NewChunk[]
 }
 
 /**
@@ -557,13 +556,26 @@ export class OpenFile {
   }
 
   /**
+   * Returns all blocks of a finished state that {@link isSmallInMemory}. A file that is still open is
+   * also flushed, which frees its memory and keeps it readable after it has been removed.
+   */
+  async smallTreeOf(state: Snapshot): Promise<SmallTree> {
+    const { pieces, sizeBytes } = state
+    const tree = await smallTree(joined(pieces, sizeBytes), this.#components.hashes)
+    if (this.handles > 0) await this.flush(state, tree)
+    return tree
+  }
+
+  /**
    * Writes a snapshot, by default the current state, to the local store. Its chunks are kept while
    * the file is open, but are durable only after a barrier. If the staging space is full, the
    * current state is then moved into the cluster.
+   *
+   * @param tree the snapshot's blocks, if they are known already
    */
-  async flush(state?: Snapshot): Promise<FlushedFile> {
+  async flush(state?: Snapshot, tree?: SmallTree): Promise<FlushedFile> {
     try {
-      const flushed = await this.#flushes.run(() => this.#flush(state))
+      const flushed = await this.#flushes.run(() => this.#flush(state, tree))
       this.#failure = undefined
       return flushed
     } catch (error) {
@@ -572,11 +584,11 @@ export class OpenFile {
     }
   }
 
-  async #flush(finished: Snapshot | undefined): Promise<FlushedFile> {
+  async #flush(finished: Snapshot | undefined, tree?: SmallTree): Promise<FlushedFile> {
     const state = finished ?? this.#snapshot()
     const { id, sizeBytes, pieces } = state
     this.#touched = { borders: new Set(), sizeBytes: 0 }
-    const { bases, ...stored } = await this.#store(state)
+    const { bases, ...stored } = await this.#store(state, tree)
     const { cid } = stored
     // A stored object can have only one base, so a state with several must be moved into the
     // cluster. A finished state is not moved to free space, because it is about to be committed.
@@ -600,8 +612,7 @@ export class OpenFile {
     state.pieces =
       sizeBytes === 0 ? [] : [{ offset: 0, length: sizeBytes, ...content, cidOffset: 0 }]
     this.#layout.settle(id, content)
-    // Don't free the buffers of a small file, because its blocks are sent to the holders later.
-    for (const { bytes } of stored.blocks === undefined ? pieces : []) {
+    for (const { bytes } of pieces) {
       if (bytes && this.#ownBuffers.delete(bytes.buffer)) freeMemory(bytes)
     }
     this.#countMemory()
@@ -670,19 +681,17 @@ export class OpenFile {
     return released
   }
 
-  async #store({ pieces, sizeBytes, id: snapshot }: Snapshot): Promise<ComposedFile> {
-    const { files, small, staging } = this.#components
-    const isNew = pieces.every((piece) => piece.cid === undefined)
-    if (isNew && sizeBytes <= chunkSizeAt(AUTO_CHUNKING, 0)) {
-      const { cid, blocks, sha256, lease } = await small.store(joined(pieces, sizeBytes))
-      this.#leases.push({ lease, snapshot, storedBytes: sizeBytes })
-      return { cid, blocks, sha256, bases: [] }
-    }
+  async #store({ pieces, id: snapshot }: Snapshot, tree?: SmallTree): Promise<ComposedFile> {
+    const { files, staging } = this.#components
     const init = { ttlMs: LEASE_TTL_MS, purpose: PUT_PURPOSE, isVolatile: true }
     const lease = await this.#components.references.openLease(init)
-    const storedBytes = pieces.reduce((sum, { bytes }) => sum + (bytes?.byteLength ?? 0), 0)
+    const storedBytes = memoryOf(pieces)
     const held = { lease: new SharedLease(lease), snapshot, storedBytes, stagedBytes: 0 }
     this.#leases.push(held)
+    if (tree !== undefined) {
+      await this.#components.store.put(blocksOf([tree]), { lease })
+      return { cid: tree.cid, sha256: tree.digest, bases: [] }
+    }
     const { parts, bases } = await this.#partsOf(pieces, lease)
     const compose = async (load?: LoadManifest) => {
       const store = composeStoreOf(this.#components, { lease, load })
@@ -789,6 +798,13 @@ export class OpenFile {
     await this.#dropStaged()
     await this.#release(() => true)
   }
+}
+
+/** Checks whether a state is small enough for the intake, and refers to no stored object. */
+export function isSmallInMemory({ pieces, sizeBytes }: Snapshot): boolean {
+  if (sizeBytes > SMALL_BYTES || pieces.some(({ cid }) => cid !== undefined)) return false
+  // Holes don't count towards the memory budget, so large ones must not be filled.
+  return sizeBytes - memoryOf(pieces) <= chunkSizeAt(AUTO_CHUNKING, 0)
 }
 
 /**

@@ -90,7 +90,6 @@ import {
 } from './node-locks.js'
 import { type CommittedFile, OpenFile, type OpenFileComponents } from './open-file.js'
 import { CommitSeries } from './series.js'
-import { SmallFiles } from './small-files.js'
 import { Staging, type StagingComponents } from './staging.js'
 import { Thinning } from './thinning.js'
 import { WriteBack, type WriteBackComponents, type WriteBackOptions } from './write-back.js'
@@ -127,7 +126,7 @@ const OPEN_FILES_BUDGET = {
 const UNAWAITED = AbortSignal.abort()
 
 export interface OpenFilesComponents
-  extends Omit<OpenFileComponents, 'small' | 'memory' | 'staging'>,
+  extends Omit<OpenFileComponents, 'memory' | 'staging'>,
     Omit<WriteBackComponents, 'thinning'> {
   writes: OpenFileComponents['writes'] & WriteBackComponents['writes']
   store: OpenFileComponents['store'] & StagingComponents['store']
@@ -207,9 +206,8 @@ export class OpenFiles implements Part {
   #following: Promise<void> | undefined
 
   constructor(components: OpenFilesComponents) {
-    const small = new SmallFiles(components)
     const staging = new Staging(components, this.#stopping)
-    this.#components = { ...components, small, staging, memory: { usedBytes: 0 } }
+    this.#components = { ...components, staging, memory: { usedBytes: 0 } }
     this.#locks = new NodeLocks(components, () => this.#fence(), FILE_LOCK_KINDS)
     this.#mappings = new MappingClaims(this.#locks)
     this.#thinning = new Thinning(components)

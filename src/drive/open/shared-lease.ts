@@ -2,6 +2,12 @@
 import type { Lease } from '../../store/index.js'
 
 /**
+ * Time after which an unused chunk lease expires. An open file uses its lease every time it writes
+ * to the store.
+ */
+export const LEASE_TTL_MS = 7 * 24 * 3600 * 1000
+
+/**
  * Wraps a lease with a reference count that starts at 1, and releases the lease when the count
  * reaches 0.
  */

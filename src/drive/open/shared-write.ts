@@ -1,7 +1,12 @@
-/** A write transaction that the commits of several open files share. */
+/**
+ * What the commits of one caller's open files share for a moment: a change for `undo`, and a write
+ * for those that the intake can't take. These are files that are large or changed in place, and
+ * locked files. The cluster fences locks by transaction, and binding one costs a command, which a
+ * database should not pay for each commit.
+ */
 
 import type { Caller } from '../../metadata/index.js'
-import type { WantedCopies, Write, Writes } from '../../write/index.js'
+import { SharedChange, type WantedCopies, type Write, type Writes } from '../../write/index.js'
 import type { NodeLocks } from './node-locks.js'
 
 export interface SharedWriteInit {
@@ -10,37 +15,26 @@ export interface SharedWriteInit {
   /** The locks that fence the write. If they are lost, the write cannot commit anything more. */
   locks?: NodeLocks | undefined
   signal: AbortSignal
-  /** Called when the write is closed. */
-  onEnd(): void
 }
 
-/**
- * Tracks the users of a shared write, and finishes the write once it has been retired and is no
- * longer in use.
- */
+/** Starts a write on its first use, and finishes it once it has been retired and is no longer used. */
 export class SharedWrite {
-  readonly #write: Write
-  readonly #init: SharedWriteInit
+  readonly change = new SharedChange()
+  readonly init: SharedWriteInit
+  readonly #writes: Pick<Writes, 'begin'>
+  #opening: Promise<Write> | undefined
+  #write: Write | undefined
   #uses = 0
   #isRetired = false
   #ending: Promise<void> | undefined
 
-  /** Starts a write and, if `init.locks` is set, binds it to this node's lock session. */
-  static async open(writes: Pick<Writes, 'begin'>, init: SharedWriteInit): Promise<SharedWrite> {
-    const { wanted, caller, locks, signal } = init
-    const write = await writes.begin({ wanted, caller, signal })
-    try {
-      await locks?.bind(write.id)
-    } catch (error) {
-      write.close()
-      throw error
-    }
-    return new SharedWrite(write, init)
+  constructor(writes: Pick<Writes, 'begin'>, init: SharedWriteInit) {
+    this.#writes = writes
+    this.init = init
   }
 
-  private constructor(write: Write, init: SharedWriteInit) {
-    this.#write = write
-    this.#init = init
+  get isRetired(): boolean {
+    return this.#isRetired
   }
 
   /**
@@ -48,13 +42,23 @@ export class SharedWrite {
    * write.
    */
   get hasFailed(): boolean {
-    return this.#write.hasFailed
+    return this.#write?.hasFailed ?? false
   }
 
-  /** Runs `work` with the write, and keeps the write open until `work` settles. */
+  /**
+   * Runs `work` with the write, and keeps the write open until `work` settles. Must not be called
+   * after {@link retire}.
+   *
+   * @throws FAILED_PRECONDITION if the locks have been lost; the errors of `work`
+   */
   async use<T>(work: (write: Write) => Promise<T>): Promise<T> {
     this.#uses++
     try {
+      this.#opening ??= this.#open().catch((error) => {
+        this.#opening = undefined
+        throw error
+      })
+      this.#write = await this.#opening
       return await work(this.#write)
     } finally {
       this.#uses--
@@ -72,13 +76,25 @@ export class SharedWrite {
     await this.#ending
   }
 
-  #endIfUnused(): void {
-    if (!this.#isRetired || this.#uses > 0) return
-    const close = () => {
-      this.#write.close()
-      this.#init.locks?.unbind(this.#write.id)
-      this.#init.onEnd()
+  async #open(): Promise<Write> {
+    const { locks, ...init } = this.init
+    const write = await this.#writes.begin({ ...init, change: this.change })
+    try {
+      await locks?.bind(write.id)
+    } catch (error) {
+      write.close()
+      throw error
     }
-    this.#ending ??= this.#write.finish().then(close, close)
+    return write
+  }
+
+  #endIfUnused(): void {
+    const write = this.#write
+    if (write === undefined || !this.#isRetired || this.#uses > 0) return
+    const close = () => {
+      write.close()
+      this.init.locks?.unbind(write.id)
+    }
+    this.#ending ??= write.finish().then(close, close)
   }
 }

@@ -30,8 +30,7 @@ import {
   policyOfParts,
   removePart,
 } from '../namespace/part-folders.js'
-import { SharedLease } from './shared-lease.js'
-import { LEASE_TTL_MS } from './small-files.js'
+import { LEASE_TTL_MS, SharedLease } from './shared-lease.js'
 
 /** Fraction of the free disk space that open files may use. */
 const SHARE = 1 / 8

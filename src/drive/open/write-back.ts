@@ -7,26 +7,33 @@ import { cidOfBytes } from '../../content/index.js'
 import {
   callerKey,
   DEFAULT_POLICY,
+  type EntryChange,
   type EntryInfo,
   entryIn,
   ownPolicy,
+  type PutItem,
   policyOfNew,
   SAME_POLICY,
   type StateClient,
   type View,
 } from '../../metadata/index.js'
-import { copiesOfPut, type Write, type Writes, type WrittenFile } from '../../write/index.js'
+import { copiesOfPut, type Write, type Writes } from '../../write/index.js'
 import type { ContentHasher } from '../namespace/content-hasher.js'
 import { type EntryPlace, finish, type NamedFile } from './named-file.js'
 import type { NamedFiles } from './named-files.js'
 import type { NodeLocks } from './node-locks.js'
-import type { FinishedState, FlushedFile, OpenFile } from './open-file.js'
+import {
+  type FinishedState,
+  type FlushedFile,
+  isSmallInMemory,
+  type OpenFile,
+} from './open-file.js'
 import { SharedWrite } from './shared-write.js'
 import type { Thinning } from './thinning.js'
 
 /**
- * Time after which a shared write stops accepting more files. It is short because all changes in
- * one shared write are undone together.
+ * Time after which a `SharedWrite` stops accepting more files. It is short because all of its commits
+ * are undone together.
  */
 const SHARED_MS = 2_000
 /**
@@ -38,7 +45,7 @@ const REST_MS = 20
 const ATTEMPTS = 10
 
 export interface WriteBackComponents {
-  writes: Pick<Writes, 'begin'>
+  writes: Pick<Writes, 'begin' | 'putSmall'>
   metadata: StateClient
   hasher: Pick<ContentHasher, 'add'>
   thinning: Pick<Thinning, 'plan' | 'noteAttributes'>
@@ -53,26 +60,21 @@ export interface WriteBackOptions {
   waiting?: AbortSignal | undefined
 }
 
-interface Sharing {
-  opening: Promise<SharedWrite>
-  /** The shared write, once it has been opened. */
-  shared?: SharedWrite
+/** A finished state whose data is ready to be committed. */
+interface PreparedContent extends Pick<FlushedFile, 'cid' | 'sizeBytes' | 'sha256'> {
+  commit(item: PutItem): Promise<EntryChange>
 }
 
 /**
- * Commits the finished states of open files to the namespace. Files that are committed at about the
- * same time share a write.
+ * Commits the finished states of open files to the namespace. Small files that were written whole
+ * go through the node's intake, unless they are locked. All others use a {@link SharedWrite}.
  */
 export class WriteBack {
   readonly #components: WriteBackComponents
   readonly #locks: NodeLocks
   readonly #files: Pick<NamedFiles, 'locate' | 'forget'>
   /** The current shared writes, keyed by policy, caller and whether the files are locked. */
-  readonly #shared = new Map<string, Sharing>()
-  /**
-   * For each open shared write, a function that stops more files from joining it and retires it.
-   */
-  readonly #retirements = new Map<Sharing, () => Promise<void>>()
+  readonly #shared = new Map<string, SharedWrite>()
   readonly #stopping = new AbortController()
 
   constructor(
@@ -87,8 +89,7 @@ export class WriteBack {
 
   /** Retires all shared writes and aborts the running ones with UNAVAILABLE. */
   async stop(): Promise<void> {
-    for (const retire of this.#retirements.values()) void retire()
-    this.#shared.clear()
+    void this.endSharedWrites()
     this.#stopping.abort(
       new DpsError('UNAVAILABLE', 'the node is stopping', { reason: 'NODE_STOPPING' }),
     )
@@ -99,11 +100,7 @@ export class WriteBack {
    * not wait for running commits.
    */
   async endSharedWrites(): Promise<void> {
-    if (this.#retirements.size === 0) return
-    // Yield first, because a file that has just obtained a shared write starts using it in the same
-    // event loop turn.
-    await delay(0)
-    await Promise.all([...this.#retirements.values()].map((retire) => retire()))
+    await Promise.all([...this.#shared.values()].map((shared) => shared.retire()))
   }
 
   /**
@@ -174,11 +171,15 @@ export class WriteBack {
       }
       const { place } = named as NamedFile
       if (place === undefined) return
-      const shared = await this.#sharedFor(view, { ...named, place }, entry)
+      const shared = this.#sharedFor(view, { ...named, place }, entry)
+      const target = { ...options, place, entry, view }
+      const { file } = named
       try {
-        const work = (write: Write) =>
-          this.#putWith(write, named, { ...options, place, entry, view })
-        return await shared.use(work)
+        if (shared.init.locks === undefined && isSmallInMemory(file.finished!.content!))
+          return await this.#putWith(named, target, (state) => this.#forIntake(shared, file, state))
+        return await shared.use((write) =>
+          this.#putWith(named, target, (state) => this.#send(write, file, state)),
+        )
       } catch (error) {
         const { code, reason } = toDpsError(error)
         const isConflict = code === 'ABORTED' || (code === 'ALREADY_EXISTS' && !options.isNew)
@@ -191,7 +192,6 @@ export class WriteBack {
   }
 
   async #putWith(
-    write: Write,
     named: NamedFile,
     {
       isNew = false,
@@ -199,83 +199,80 @@ export class WriteBack {
       entry,
       view: planned,
     }: WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined; view: View },
+    prepare: (finished: FinishedState) => Promise<PreparedContent>,
   ): Promise<void> {
     const { file } = named
     const finished = file.finished!
     const plan = this.#components.thinning.plan(named, { directoryId, name }, entry, planned)
-    const flushed = await file.flush(finished.content)
-    const { cid, sizeBytes, sha256 } = flushed
+    const { cid, sizeBytes, sha256, commit } = await prepare(finished)
     // A new file replaces any existing entry and inherits nothing from it.
     const before = file.committed.version > 0 ? entry : undefined
     const policy = before === undefined ? DEFAULT_POLICY : SAME_POLICY
-    const written = await this.#send(write, file, flushed)
-    const { outcome } = await write.add(
-      {
-        place: { directoryId, names: [name] },
-        content: {
-          kind: 'file',
-          fileId: cid.bytes,
-          sizeBytes,
-          policy,
-          ...(sha256 && { sha256 }),
-        },
-        attributes: { ...(before?.attributes ?? file.attributes), ...finished.attributes },
-        expected: named.isConditional ? file.committed.version : isNew ? 0 : (entry?.version ?? 0),
-        ...(plan.amends && { amends: true }),
+    const { version, replaced } = await commit({
+      place: { directoryId, names: [name] },
+      content: {
+        kind: 'file',
+        fileId: cid.bytes,
+        sizeBytes,
+        policy,
+        ...(sha256 && { sha256 }),
       },
-      written,
-    )
-    const { version, replaced } = await outcome
+      attributes: { ...(before?.attributes ?? file.attributes), ...finished.attributes },
+      expected: named.isConditional ? file.committed.version : isNew ? 0 : (entry?.version ?? 0),
+      ...(plan.amends && { amends: true }),
+    })
     const view = await this.#components.metadata.read({ stale: true })
     const id = entry?.kind === 'file' ? entry.id : entryIn(view, directoryId, name)?.id
     await file.committedAs({ version, id, cid, sizeBytes }, finished)
     await plan.done({ version, replaced }, view)
   }
 
-  async #send(write: Write, file: OpenFile, flushed: FlushedFile): Promise<WrittenFile> {
-    const { cid, sizeBytes, base, blocks, sha256 } = flushed
-    if (blocks !== undefined) return (await write.addSmall([{ cid, blocks }]))[0]!
+  async #forIntake(
+    { change, init: { wanted, caller, signal } }: SharedWrite,
+    file: OpenFile,
+    finished: FinishedState,
+  ): Promise<PreparedContent> {
+    const { cid, sizeBytes, digest, blocks } = await file.smallTreeOf(finished.content!)
+    const commit = (item: PutItem) =>
+      this.#components.writes.putSmall({ item, blocks, wanted, caller, change }, { signal })
+    return { cid, sizeBytes, sha256: digest, commit }
+  }
+
+  async #send(write: Write, file: OpenFile, finished: FinishedState): Promise<PreparedContent> {
+    const { cid, sizeBytes, base, sha256 } = await file.flush(finished.content)
     // Don't hash a file whose base is only on other nodes, because that would require fetching all
     // of it.
     if (!sha256 && (base === undefined || file.isOwnBase)) await this.#components.hasher.add(cid)
-    return write.addStored(cid, sizeBytes, { sources: file.sourcesWith(base ? [base] : []) })
+    const sources = file.sourcesWith(base ? [base] : [])
+    const written = await write.addStored(cid, sizeBytes, { sources })
+    const commit = async (item: PutItem) => (await write.add(item, written)).outcome
+    return { cid, sizeBytes, sha256, commit }
   }
 
   #sharedFor(
     view: View,
     { place, locks, caller }: Pick<NamedFile, 'locks' | 'caller'> & { place: EntryPlace },
     entry: EntryInfo | undefined,
-  ): Promise<SharedWrite> {
+  ): SharedWrite {
     const { directoryId, name } = place
     const at = { directoryId, names: [name] }
     const policy = policyOfNew(view, at, ownPolicy(entry))
     const isLocked = locks.size > 0
     const key = `${isLocked} ${callerKey(caller)} ${policy}`
     const known = this.#shared.get(key)
-    if (known !== undefined && !known.shared?.hasFailed) return known.opening
-    const { signal } = this.#stopping
-    const opening = SharedWrite.open(this.#components.writes, {
+    if (known !== undefined && !known.isRetired && !known.hasFailed) return known
+    const shared = new SharedWrite(this.#components.writes, {
       wanted: copiesOfPut(view, policy),
       caller,
-      signal,
+      signal: this.#stopping.signal,
       ...(isLocked && { locks: this.#locks }),
-      onEnd: () => this.#retirements.delete(current),
     })
-    const current: Sharing = { opening }
-    this.#shared.set(key, current)
-    const forget = () => {
-      if (this.#shared.get(key) === current) this.#shared.delete(key)
-    }
-    opening.then((shared) => {
-      current.shared = shared
-      const retire = () => {
-        forget()
-        return shared.retire()
-      }
-      this.#retirements.set(current, retire)
-      setTimeout(retire, SHARED_MS).unref()
-    }, forget)
-    return opening
+    this.#shared.set(key, shared)
+    setTimeout(async () => {
+      await shared.retire()
+      if (this.#shared.get(key) === shared) this.#shared.delete(key)
+    }, SHARED_MS).unref()
+    return shared
   }
 }
 
