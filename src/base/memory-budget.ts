@@ -51,6 +51,8 @@ const SHARES = {
   smallFiles: [8, 64],
   /** Size of each slab pool. Each kind of transfer has its own pool. */
   slabPool: [8, 32],
+  /** Maximum receive window of a stream that fetches chunks from a distant peer. */
+  streamWindow: [3, 8],
   /**
    * LevelDB's write buffer for the chunks of one disk. A second buffer fills while the first is
    * being flushed to a table.

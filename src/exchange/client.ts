@@ -94,7 +94,7 @@ export class ChunkClient implements Part {
         log: log.child({ component: 'exchange' }),
         ...(metrics === undefined ? {} : { metrics }),
       },
-      { protocol: EXCHANGE_PROTOCOL, maxBodyBytes: CHUNK_BODY_BYTES_MAX },
+      { protocol: EXCHANGE_PROTOCOL, maxBodyBytes: CHUNK_BODY_BYTES_MAX, receivesBulk: true },
     )
   }
 

@@ -7,9 +7,6 @@ import { MAX_CHUNK_BYTES } from '../content/index.js'
 // The initial window. It is large enough to keep a fast peer busy for a round trip, and small
 // enough that a peer that never responds delays only a few chunks.
 const WINDOW_START_BYTES = 1024 * 1024
-// The minimum window of a fast peer, which keeps a local network busy even if the speed estimate is
-// too low.
-const WINDOW_FLOOR_BYTES = 4 * 1024 * 1024
 // Enough for 1.6 Gbit/s at a round-trip time of 80 ms.
 const WINDOW_MAX_BYTES = 16 * 1024 * 1024
 // A full window is refilled only after it has drained to this fraction. Several requests are then
@@ -18,16 +15,20 @@ const WINDOW_MAX_BYTES = 16 * 1024 * 1024
 const WINDOW_REFILL = 0.75
 // A window that holds fewer requests than this is refilled immediately.
 const WINDOW_SMALL_REQUESTS = 8
-// The minimum window of a slow peer covers only this many seconds of transfer, because a larger one
-// would only delay its chunks.
-const WINDOW_FLOOR_SECONDS = 0.25
-// No other peer could take the chunks of the only source, so its window may cover more. Responses
-// arrive in bursts of about 1 MiB, and a smaller window leaves a long line idle between them.
-const ONLY_SOURCE_FLOOR_SECONDS = 2
+// How long a request may wait behind earlier ones. Responses arrive in bursts, and a window without
+// this allowance leaves the line idle between them. A longer queue would hold chunks that another
+// peer could send sooner.
+const QUEUE_MS = 250
+// No other peer could take the chunks of the only source, so its queue may be longer.
+const ONLY_SOURCE_QUEUE_MS = 2_000
+// Several bursts, which is enough for a line of any speed.
+const QUEUE_BYTES_MAX = 4 * 1024 * 1024
 
 const RATE_WEIGHT = 0.25
-// Lets the minimum measured round-trip time grow slowly, because network paths change.
-const LATENCY_GROWTH = 1.005
+// Lets the minimum response time grow, because network paths change. Only a request that was sent
+// to an idle peer can raise it. Otherwise the queue would count as latency and enlarge the window,
+// which would lengthen the queue again.
+const LATENCY_GROWTH = 1.25
 
 // The response time assumed for a peer whose requests have all failed so far, so that other peers
 // are preferred.
@@ -40,6 +41,8 @@ const BACKOFF_MS_MAX = 10_000
 export interface RateSample {
   sentMs: number
   deliveredBefore: number
+  /** True if no other request was in flight, so that this one did not wait in a queue. */
+  wasIdle?: boolean
 }
 
 /** Tracks the speed, request window and failure backoff of one provider in a fetch session. */
@@ -86,17 +89,18 @@ export class SessionPeer {
   }
 
   /**
-   * Maximum number of bytes in flight to this peer. It is twice the bandwidth-delay product, so
-   * that the estimate can grow (as in the startup phase of BBR).
+   * Maximum number of bytes in flight to this peer. It is twice the bandwidth-delay product (as in
+   * BBR), plus a short queue. The measured speed is the window divided by the response time, so the
+   * window grows until responses take that long, which happens only on a full line.
    */
   get windowBytes(): number {
     if (this.suspect) return 1
     if (this.#bytesPerMs === 0) return WINDOW_START_BYTES
-    const seconds = this.isOnlySource ? ONLY_SOURCE_FLOOR_SECONDS : WINDOW_FLOOR_SECONDS
-    const floor = Math.min(WINDOW_FLOOR_BYTES, this.#bytesPerMs * 1000 * seconds)
-    const wanted = 2 * this.#bytesPerMs * this.#latencyMs
+    const queueMs = this.isOnlySource ? ONLY_SOURCE_QUEUE_MS : QUEUE_MS
+    const queueBytes = Math.min(QUEUE_BYTES_MAX, this.#bytesPerMs * queueMs)
+    const wanted = 2 * this.#bytesPerMs * this.#latencyMs + queueBytes
     const initial = this.#wasFull ? 0 : WINDOW_START_BYTES
-    return Math.min(WINDOW_MAX_BYTES, Math.max(floor, wanted, initial))
+    return Math.min(WINDOW_MAX_BYTES, Math.max(wanted, initial))
   }
 
   /**
@@ -142,11 +146,12 @@ export class SessionPeer {
    * measure the speed.
    */
   began(bytes: number, nowMs: number): RateSample {
+    const wasIdle = this.inFlight === 0
     // Idle time must not count against the peer's speed.
-    if (this.inFlight === 0) this.#deliveredAtMs = nowMs
+    if (wasIdle) this.#deliveredAtMs = nowMs
     this.inFlight++
     this.inFlightBytes += bytes
-    return { sentMs: nowMs, deliveredBefore: this.deliveredBytes }
+    return { sentMs: nowMs, deliveredBefore: this.deliveredBytes, wasIdle }
   }
 
   /** Removes a finished request from the peer's window, whether it succeeded or failed. */
@@ -166,7 +171,7 @@ export class SessionPeer {
     this.suspect = false
     this.#failures = 0
     this.#pausedUntilMs = 0
-    this.#latencyMs = Math.min(elapsedMs, this.#latencyMs * LATENCY_GROWTH)
+    this.#latencyMs = Math.min(elapsedMs, this.#latencyMs * (sample.wasIdle ? LATENCY_GROWTH : 1))
     // Count everything the peer has delivered since the request was sent, including other chunks.
     const rate = (this.deliveredBytes - sample.deliveredBefore) / elapsedMs
     this.#bytesPerMs =

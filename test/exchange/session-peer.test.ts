@@ -17,24 +17,67 @@ test('session peer: a full window is refilled when a quarter of it is free', () 
   expect(fill()).toBe(3)
 })
 
-test('session peer: the window of a distant peer grows until its line is full', () => {
-  const [chunkBytes, roundTripMs, bytesPerMs] = [256 * 1024, 160, 3000]
-  const peer = new SessionPeer('p', [])
-  // The first response is slow, as it is during TCP's slow start.
-  peer.delivered(chunkBytes, peer.began(chunkBytes, 0), 1000)
-  peer.ended(chunkBytes)
-  const inFlight: { sample: RateSample; dueMs: number }[] = []
-  let nowMs = 1000
-  for (let chunks = 0; chunks < 200; chunks++) {
-    while (peer.fitsWindow(chunkBytes)) {
-      const startMs = Math.max(nowMs + roundTripMs, inFlight.at(-1)?.dueMs ?? 0)
-      const dueMs = startMs + chunkBytes / bytesPerMs
-      inFlight.push({ sample: peer.began(chunkBytes, nowMs), dueMs })
-    }
-    const { sample, dueMs } = inFlight.shift()!
-    nowMs = dueMs
-    peer.ended(chunkBytes)
-    peer.delivered(chunkBytes, sample, nowMs)
+interface Line {
+  roundTripMs: number
+  mbit: number
+  isOnlySource: boolean
+}
+
+/**
+ * Fetches 2,000 chunks over a calculated line, on which responses arrive in bursts of up to 1 MiB.
+ * Returns the share of the line that was used, and the longest time that a request waited.
+ */
+function fetchOver({ roundTripMs, mbit, isOnlySource }: Line) {
+  const [chunks, chunkBytes, bytesPerMs] = [2000, 256 * 1024, mbit * 125]
+  const peer = Object.assign(new SessionPeer('p', []), { isOnlySource })
+  // A small manifest comes first, and the first chunk is slow, as it is during TCP's slow start.
+  let nowMs = 0
+  for (const [bytes, tookMs] of [
+    [100, roundTripMs],
+    [chunkBytes, 5 * roundTripMs + chunkBytes / bytesPerMs],
+  ] as const) {
+    const sample = peer.began(bytes, nowMs)
+    nowMs += tookMs
+    peer.ended(bytes)
+    peer.delivered(bytes, sample, nowMs)
   }
-  expect((200 * chunkBytes) / (nowMs - 1000) / bytesPerMs).toBeGreaterThan(0.9)
+  const startMs = nowMs
+  const bursts: { samples: RateSample[]; dueMs: number }[] = []
+  let longestMs = 0
+  while (peer.deliveredBytes < chunks * chunkBytes) {
+    const requests: RateSample[] = []
+    while (peer.fitsWindow(chunkBytes)) requests.push(peer.began(chunkBytes, nowMs))
+    while (requests.length > 0) {
+      const samples = requests.splice(0, 4)
+      const firstMs = Math.max(nowMs + roundTripMs, bursts.at(-1)?.dueMs ?? 0)
+      bursts.push({ samples, dueMs: firstMs + (samples.length * chunkBytes) / bytesPerMs })
+    }
+    const { samples, dueMs } = bursts.shift()!
+    nowMs = dueMs
+    for (const sample of samples) {
+      peer.ended(chunkBytes)
+      peer.delivered(chunkBytes, sample, nowMs)
+      longestMs = Math.max(longestMs, nowMs - sample.sentMs)
+    }
+  }
+  return { share: peer.deliveredBytes / (nowMs - startMs) / bytesPerMs, longestMs }
+}
+
+test.each(
+  [
+    { roundTripMs: 1, mbit: 1000 },
+    { roundTripMs: 80, mbit: 50 },
+    { roundTripMs: 80, mbit: 500 },
+    { roundTripMs: 160, mbit: 24 },
+    { roundTripMs: 300, mbit: 10 },
+    { roundTripMs: 300, mbit: 50 },
+  ].flatMap((line) => [true, false].map((isOnlySource) => ({ ...line, isOnlySource }))),
+)('session peer: the window grows until the line is full: %j', (line) => {
+  expect(fetchOver(line).share).toBeGreaterThan(0.9)
+})
+
+test('session peer: a slow peer among others does not hoard chunks, even in a long fetch', () => {
+  const { longestMs } = fetchOver({ roundTripMs: 80, mbit: 8, isOnlySource: false })
+  // Two bursts take this long, and with fewer the line would be idle between them.
+  expect(longestMs).toBeLessThan(2100)
 })

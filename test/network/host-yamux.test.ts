@@ -4,8 +4,8 @@
  */
 import { multiaddrConnectionPair } from '@libp2p/utils'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { expect, test } from 'vitest'
-import { limitedYamux } from '../../src/network/workarounds/yamux.js'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { limitedYamux, widenReceiveWindow } from '../../src/network/workarounds/yamux.js'
 import { FrameChecker } from '../../src/network/workarounds/yamux-frames.js'
 import { YAMUX, yamuxFrame } from '../support/raw-peer.js'
 import { eventually } from '../support/temp.js'
@@ -94,6 +94,35 @@ test('yamux: the window is renewed when an eighth of it is used', async () => {
   expect(updates).toBe(0)
   await receive(3_000)
   expect(updates).toBe(1)
+})
+
+test.each([
+  [1, MIB],
+  [80, 8 * MIB],
+])('yamux: at a round trip of %i ms, a widened window grows to %i bytes', async (rtt, bytes) => {
+  const [, far] = multiaddrConnectionPair()
+  const init = { enableKeepAlive: false, streamOptions: { maxStreamWindowSize: MIB } }
+  const muxer = limitedYamux(init, MIB)().createStreamMuxer(far)
+  Object.assign(muxer, { rtt })
+  far.send = () => true
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(0)
+  onTestFinished(() => clock.mockRestore())
+  const stream = await muxer.createStream()
+  const windows = stream as unknown as { streamId: number; recvWindowCapacity: number }
+  let receivedBytes = 0
+  stream.addEventListener('message', ({ data }) => {
+    receivedBytes += data.byteLength
+  })
+  widenReceiveWindow(stream)
+  // The peer fills each window with a single frame.
+  for (let trips = 0; trips < 7; trips++) {
+    const body = Buffer.alloc(windows.recvWindowCapacity)
+    receivedBytes = 0
+    const frame = yamuxFrame({ type: data, streamId: windows.streamId, body })
+    ;(far as typeof far & { onData(bytes: Uint8Array): void }).onData(frame)
+    await eventually('it has arrived', () => receivedBytes === body.length)
+  }
+  expect(receivedBytes).toBe(bytes)
 })
 
 test('yamux: frames that arrive while writes are blocked are limited', async () => {

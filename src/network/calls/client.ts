@@ -22,6 +22,7 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 import { Deadline, DpsError, type Part, toDpsError } from '../../base/index.js'
 import { type Log, type Metrics, newRequestId } from '../../observability/index.js'
 import type { BodySink } from '../frames/reader.js'
+import { widenReceiveWindow } from '../workarounds/yamux.js'
 import { type CallHeader, TIMEOUT_MS_MAX } from './codec.js'
 import { PeerLink } from './link.js'
 import { type CountCall, callMetrics, replyBytesMetric } from './metrics.js'
@@ -57,6 +58,11 @@ export interface CallClientInit {
    * @default 64 MiB
    */
   maxInFlightBytesPerPeer?: number
+  /**
+   * Set if responses carry bulk data. The stream's window then grows with the distance of the peer.
+   * @default false
+   */
+  receivesBulk?: boolean
   /**
    * Timeout for calls that don't set their own `timeoutMs`.
    * @default 30_000
@@ -127,6 +133,7 @@ export class CallClient implements Part {
     this.serviceId = `client ${init.protocol}`
     this.#components = components
     this.#init = {
+      receivesBulk: false,
       maxInFlightPerPeer: 128,
       maxInFlightBytesPerPeer: 64 * 1024 * 1024,
       timeoutMs: 30_000,
@@ -317,6 +324,7 @@ export class CallClient implements Part {
       onEnd: () => void link.close(),
       onClosed: (error) => this.#onClosed(peerId, peer, link, error),
     })
+    if (this.#init.receivesBulk) widenReceiveWindow(stream)
     const events: EventTarget = stream
     events.addEventListener(BETTER_ROUTE_EVENT, () => {
       peer.outdated = link

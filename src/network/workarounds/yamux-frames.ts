@@ -15,7 +15,7 @@ const SYN = 1
  * It buffers at most one header.
  */
 export class FrameChecker {
-  readonly #frameBytesMax: number
+  #frameBytesMax: number
   readonly #idleFramesMax: number
   readonly #header = Buffer.alloc(HEADER_BYTES)
   #headerBytes = 0
@@ -34,6 +34,11 @@ export class FrameChecker {
   constructor(frameBytesMax: number, idleFramesMax: number) {
     this.#frameBytesMax = frameBytesMax
     this.#idleFramesMax = idleFramesMax
+  }
+
+  /** Accepts frames of up to `bytes` from now on, because a stream may grant such a window. */
+  allow(bytes: number): void {
+    this.#frameBytesMax = Math.max(this.#frameBytesMax, bytes)
   }
 
   /**

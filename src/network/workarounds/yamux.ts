@@ -1,8 +1,8 @@
 /** Wraps yamux with per-peer limits that protect a node's memory and event loop. */
 import { yamux } from '@chainsafe/libp2p-yamux'
-import type { MessageStream } from '@libp2p/interface'
+import type { MessageStream, Stream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
-import { DpsError } from '../../base/index.js'
+import { DpsError, memoryFor } from '../../base/index.js'
 import { internalsOf } from './internals.js'
 import { FrameChecker } from './yamux-frames.js'
 import { addSendWindow } from './yamux-send-window.js'
@@ -38,6 +38,11 @@ const FIRST_WINDOW_BYTES = 1024 * 1024
 const TOLERATED_BYTES = FIRST_WINDOW_BYTES - STANDARD_WINDOW_BYTES
 /** The largest window, including the tolerance. */
 const WINDOW_BYTES_MAX = 2 * FIRST_WINDOW_BYTES + TOLERATED_BYTES
+/** The speed of a gigabit line, which a widened window is meant to fill. */
+const FAST_LINE_BYTES_PER_MS = 125_000
+
+/** For each stream that this side has opened, the function that widens its window. */
+const wideners = new WeakMap<Stream, () => void>()
 
 type YamuxInit = NonNullable<Parameters<typeof yamux>[0]>
 type YamuxFactory = ReturnType<ReturnType<typeof yamux>>
@@ -74,6 +79,38 @@ export function nodeYamux(): () => YamuxFactory {
   }
   const create = limitedYamux(init, WINDOW_BYTES_MAX)
   return () => withMuxerHook(create(), negotiateWindows)
+}
+
+/**
+ * Lets the receive window of an outbound stream grow to the bandwidth-delay product of a fast line,
+ * as far as the memory budget allows. The usual window allows only 2 MiB per round trip. The reader
+ * must never pause the stream, because the window may then exceed the read buffer. It has no effect
+ * on a nearby peer, or on a stream of another muxer.
+ */
+export function widenReceiveWindow(stream: Stream): void {
+  wideners.get(stream)?.()
+}
+
+/** Makes {@link widenReceiveWindow} work for the streams that `muxer` opens. */
+function allowWidening(muxer: YamuxMuxer, checker: FrameChecker): void {
+  const createStream = muxer.createStream.bind(muxer)
+  muxer.createStream = async (options) => {
+    const stream = await createStream(options)
+    wideners.set(stream, () => {
+      const internals = internalsOf<{ maxStreamWindowSize: number; getRTT(): number }>(
+        stream,
+        'a yamux stream',
+        { maxStreamWindowSize: 'number', getRTT: 'function' },
+      )
+      // Twice the product, because the window is renewed only after whole frames.
+      const wanted = 2 * FAST_LINE_BYTES_PER_MS * internals.getRTT()
+      const bytes = Math.floor(Math.min(wanted, memoryFor('streamWindow')))
+      if (bytes <= internals.maxStreamWindowSize) return
+      internals.maxStreamWindowSize = bytes
+      checker.allow(bytes)
+    })
+    return stream
+  }
 }
 
 /**
@@ -136,6 +173,7 @@ export function limitedYamux(
       const inbox = new Inbox(connection, muxer, checker, limits)
       muxer.onData = (data) => inbox.receive(data)
       addSendWindow(muxer)
+      allowWidening(muxer, checker)
       copyWhileBlocked(connection)
     })
 }
