@@ -96,8 +96,8 @@ export {
   type SegmentSource,
 } from './segments.js'
 export { SlabPool } from './slabs.js'
-export { eachOnce, treeBlocks } from './tree.js'
+export { eachOnce, remoteTreeBlocks, treeBlocks } from './tree.js'
 export * from './unixfs.js'
 export * from './unixfs-reader.js'
 export { directoryEntries, openRoot, type RootInfo, rootInfo } from './walk.js'
-export { openEntry, walkFolder, walkRemoteFolder } from './walk-folder.js'
+export { openEntry, walkFolder } from './walk-folder.js'

@@ -1,110 +1,67 @@
-/** Loads directory manifests before a walk needs them, to avoid one round trip per directory. */
-import { LRUCache } from 'lru-cache'
+/** Loads manifests before a walk needs them, to avoid one round trip per manifest. */
 import type { CID } from 'multiformats/cid'
-import { childController } from '../base/index.js'
-import { cidOf, digestKey, digestOf, kindOf } from './cid.js'
+import { type AbortOptions, childController, TreeReadAhead } from '../base/index.js'
+import { cidOf, type Digest, digestKey, digestOf, kindOf } from './cid.js'
 import { decodeManifest } from './codec.js'
 import type { LoadManifest, Manifest } from './manifest.js'
 
-const LOADS_AT_ONCE = 32
-/** No load is started while manifests of this total size are waiting for the walk. */
-const HELD_BYTES_MAX = 4 * 1024 * 1024
-/** Number of manifests that are remembered, so that a repeated one is not loaded ahead again. */
-const SEEN_MAX = 100_000
+export interface ManifestReadAheadOptions extends AbortOptions {
+  /**
+   * Set if the walk also reads the manifests of files.
+   * @default it reads only those of directories
+   */
+  withFiles?: boolean
+  /** Checks whether the walk will skip a manifest. It must have no side effects. */
+  isSkipped?(digest: Digest): boolean
+}
 
 /**
- * Wraps the loader of one walk, and loads the subdirectories of each manifest that passes through
- * it. If such a load fails, it stops reading ahead, and the walk gets the error when it reaches that
- * manifest. The caller must call {@link close}.
+ * Runs a depth-first walk over manifests that may come from peers. The walk gets a loader that
+ * loads the children of each manifest concurrently. None of these loads outlasts the walk, and if
+ * one fails, the walk gets the error when it reaches that manifest.
  */
-export class DirectoryReadAhead {
-  readonly #load: LoadManifest
-  readonly #controller: ReturnType<typeof childController>
-  /** The manifests to load, with the next one last. Those that are not `waiting` are skipped. */
-  readonly #stack: CID[] = []
-  readonly #states = new LRUCache<string, 'waiting' | 'requested'>({
-    maxSize: SEEN_MAX,
-    sizeCalculation: () => 1,
+export async function* readingAhead<T>(
+  load: LoadManifest,
+  walk: (load: LoadManifest) => AsyncIterable<T>,
+  { signal, withFiles = false, isSkipped }: ManifestReadAheadOptions = {},
+): AsyncGenerator<T, void, undefined> {
+  const controller = childController(signal)
+  const childrenOf = (bytes: Uint8Array) =>
+    manifestsBelow(decodeManifest(bytes), withFiles).filter((cid) => !isSkipped?.(digestOf(cid)))
+  const ahead = new TreeReadAhead<CID, Uint8Array>({
+    load: async (cid) => await load(cid, { signal: controller.signal }),
+    keyOf: (cid) => digestKey(digestOf(cid)),
+    childrenOf,
+    bytesOf: (bytes) => bytes.length,
   })
-  readonly #ahead = new Map<string, Promise<Uint8Array>>()
-  readonly #running = new Set<Promise<unknown>>()
-  #heldBytes = 0
-  #hasFailed = false
-
-  constructor(load: LoadManifest, signal: AbortSignal | undefined) {
-    this.#load = load
-    this.#controller = childController(signal)
-  }
-
-  /** The loader for the walk. */
-  readonly load: LoadManifest = async (cid, options) => {
-    const key = keyOf(cid)
-    const ahead = this.#ahead.get(key)
-    this.#ahead.delete(key)
-    const isNew = ahead === undefined && this.#states.get(key) !== 'requested'
-    this.#states.set(key, 'requested')
-    const bytes = await (ahead ?? this.#load(cid, options))
-    if (ahead !== undefined) this.#heldBytes -= bytes.length
-    if (isNew && kindOf(cid) === 'manifest') this.#queueChildren(bytes)
-    this.#startLoads()
-    return bytes
-  }
-
-  /** Cancels the running loads, and waits for them to end. */
-  async close(): Promise<void> {
-    this.#controller.abort()
-    await Promise.all(this.#running)
-    this.#controller.dispose()
-  }
-
-  #queueChildren(bytes: Uint8Array): void {
-    const room = Math.max(0, SEEN_MAX - this.#stack.length)
-    for (const cid of childrenOf(decodeManifest(bytes)).slice(0, room).reverse()) {
-      if (this.#states.has(keyOf(cid))) continue
-      this.#states.set(keyOf(cid), 'waiting')
-      this.#stack.push(cid)
-    }
-  }
-
-  #startLoads(): void {
-    if (this.#hasFailed || this.#controller.signal.aborted) return
-    while (this.#running.size < LOADS_AT_ONCE && this.#heldBytes < HELD_BYTES_MAX) {
-      const cid = this.#stack.pop()
-      if (cid === undefined) return
-      const key = keyOf(cid)
-      if (this.#states.get(key) !== 'waiting' || this.#ahead.has(key)) continue
-      this.#states.set(key, 'requested')
-      const loading = this.#loadAhead(cid)
-      this.#ahead.set(key, loading)
-      const task = loading
-        .catch(() => {
-          this.#hasFailed = true
-        })
-        .then(() => {
-          this.#running.delete(task)
-          this.#startLoads()
-        })
-      this.#running.add(task)
-    }
-  }
-
-  async #loadAhead(cid: CID): Promise<Uint8Array> {
-    const bytes = await this.#load(cid, { signal: this.#controller.signal })
-    this.#heldBytes += bytes.length
-    this.#queueChildren(bytes)
-    return bytes
+  let last: { cid: CID; bytes: Uint8Array } | undefined
+  try {
+    yield* walk(async (cid, options) => {
+      if (kindOf(cid) !== 'manifest') return await load(cid, options)
+      // A walk checks a directory before it enters it, and so loads it twice in a row.
+      if (last?.cid.equals(cid)) return last.bytes
+      let bytes = await ahead.take(cid)
+      if (bytes === undefined) {
+        bytes = await load(cid, options)
+        ahead.expect(childrenOf(bytes))
+      }
+      last = { cid, bytes }
+      return bytes
+    })
+  } finally {
+    controller.abort()
+    await ahead.stop()
+    controller.dispose()
   }
 }
 
-function childrenOf(node: Manifest): CID[] {
+function manifestsBelow(node: Manifest, withFiles: boolean): CID[] {
   if (node.type === 'directory-index')
     return node.children.map(({ digest }) => cidOf('manifest', digest))
-  if (node.type !== 'directory-leaf') return []
-  return node.entries.flatMap((entry) =>
-    entry.kind === 'directory' && kindOf(entry.cid) === 'manifest' ? [entry.cid] : [],
-  )
-}
-
-function keyOf(cid: CID): string {
-  return `${kindOf(cid)} ${digestKey(digestOf(cid))}`
+  if (node.type !== 'directory-leaf')
+    return withFiles && node.level > 0 ? node.digests.map((each) => cidOf('manifest', each)) : []
+  return node.entries.flatMap((entry) => {
+    if (entry.kind === 'symlink' || kindOf(entry.cid) !== 'manifest') return []
+    return withFiles || entry.kind === 'directory' ? [entry.cid] : []
+  })
 }

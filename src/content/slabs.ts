@@ -3,7 +3,7 @@ import { type AbortOptions, DpsError, memoryFor } from '../base/index.js'
 
 export interface Slab {
   /**
-   * The slab's memory: `slabBytes` bytes of a SharedArrayBuffer. It is not cleared, so it may
+   * The slab's memory: the requested bytes of a SharedArrayBuffer. It is not cleared, so it may
    * contain data from its previous user.
    */
   readonly buffer: Uint8Array
@@ -17,6 +17,19 @@ export interface SlabPoolInit {
   slabs: number
 }
 
+/** A slab whose first `end` bytes have been lent, in `parts` pieces that are still in use. */
+interface LentSlab {
+  memory: Uint8Array
+  end: number
+  parts: number
+}
+
+interface SlabWaiter {
+  bytes: number
+  give(slab: Slab): void
+  fail(error: unknown): void
+}
+
 /**
  * A pool of buffers in shared memory. All slabs are allocated on the first call to {@link acquire}.
  */
@@ -26,7 +39,9 @@ export class SlabPool {
   readonly #slabBytes: number
   readonly #slabs: number
   readonly #free: Uint8Array[] = []
-  readonly #waiting = new Set<{ give(buffer: Uint8Array): void; fail(error: unknown): void }>()
+  readonly #waiting = new Set<SlabWaiter>()
+  /** The slab in use from whose remainder the next part is taken. */
+  #shared: LentSlab | undefined
   #closed = false
 
   constructor({ slabBytes, slabs }: SlabPoolInit) {
@@ -46,25 +61,31 @@ export class SlabPool {
    * Takes a slab from the pool, waiting in FIFO order if none is free. The fixed size of the pool
    * provides backpressure.
    *
+   * @param options.bytes takes only this part of a slab, so that many small files can share one. The
+   *   slab is free again when all of its parts are released
    * @throws CANCELLED if the pool is closed
    */
-  acquire(options: AbortOptions = {}): Promise<Slab> {
-    const { signal } = options
+  acquire(options: AbortOptions & { bytes?: number } = {}): Promise<Slab> {
+    const { signal, bytes = this.#slabBytes } = options
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (this.#closed) return Promise.reject(closed())
     if (!SlabPool.#allocated.has(this)) this.#allocate()
-    const buffer = this.#free.pop()
-    if (buffer !== undefined) return Promise.resolve(this.#lend(buffer))
+    const slab = this.#waiting.size === 0 ? this.#take(bytes) : undefined
+    if (slab !== undefined) return Promise.resolve(slab)
     return new Promise((resolve, reject) => {
-      const onAbort = () => waiter.fail(signal!.reason)
+      const onAbort = () => {
+        waiter.fail(signal!.reason)
+        this.#serve()
+      }
       const done = () => {
         this.#waiting.delete(waiter)
         signal?.removeEventListener('abort', onAbort)
       }
       const waiter = {
-        give: (given: Uint8Array) => {
+        bytes,
+        give: (given: Slab) => {
           done()
-          resolve(this.#lend(given))
+          resolve(given)
         },
         fail: (error: unknown) => {
           done()
@@ -104,16 +125,39 @@ export class SlabPool {
     SlabPool.#allocated.delete(this)
   }
 
-  #lend(buffer: Uint8Array): Slab {
-    let lent = true
+  #serve(): void {
+    for (const waiter of this.#waiting) {
+      const slab = this.#take(waiter.bytes)
+      if (slab === undefined) return
+      waiter.give(slab)
+    }
+  }
+
+  #take(bytes: number): Slab | undefined {
+    const shared = this.#shared
+    if (shared !== undefined && shared.end + bytes <= this.#slabBytes)
+      return this.#lend(shared, bytes)
+    const memory = this.#free.pop()
+    if (memory === undefined) return undefined
+    const slab = { memory, end: 0, parts: 0 }
+    if (bytes < (shared?.end ?? this.#slabBytes)) this.#shared = slab
+    return this.#lend(slab, bytes)
+  }
+
+  #lend(slab: LentSlab, bytes: number): Slab {
+    let isLent = true
+    slab.parts++
+    slab.end += bytes
     return {
-      buffer,
+      buffer:
+        bytes === this.#slabBytes ? slab.memory : slab.memory.subarray(slab.end - bytes, slab.end),
       release: () => {
-        if (!lent) return
-        lent = false
-        const [next] = this.#waiting
-        if (next !== undefined) next.give(buffer)
-        else if (!this.#closed) this.#free.push(buffer)
+        if (!isLent) return
+        isLent = false
+        if (--slab.parts > 0) return
+        if (this.#shared === slab) this.#shared = undefined
+        if (!this.#closed) this.#free.push(slab.memory)
+        this.#serve()
       },
     }
   }

@@ -22,6 +22,7 @@ import {
   type Manifest,
 } from './manifest.js'
 import { quoted } from './names.js'
+import { type ManifestReadAheadOptions, readingAhead } from './read-ahead.js'
 import { chunksBelow, type FilePosition } from './shape.js'
 import { directoryChild, mismatch, rootInfo, SiblingOrder } from './walk.js'
 import { checkNesting } from './walk-folder.js'
@@ -155,6 +156,22 @@ export async function* treeBlocks(
       }
     }
   }
+}
+
+/**
+ * Like {@link treeBlocks} with {@link eachOnce}, for manifests that may come from peers. It loads
+ * many of them concurrently.
+ */
+export function remoteTreeBlocks(
+  cid: CID,
+  load: LoadManifest,
+  options: Omit<ManifestReadAheadOptions, 'withFiles'> = {},
+): AsyncGenerator<TreeBlock, void, undefined> {
+  const { signal, isSkipped } = options
+  const isRepeated = eachOnce()
+  const skip = (digest: Digest) => isSkipped?.(digest) || isRepeated(digest)
+  const walk = (load: LoadManifest) => treeBlocks(cid, load, { signal, skip })
+  return readingAhead(load, walk, { ...options, withFiles: true })
 }
 
 async function enter(

@@ -4,7 +4,7 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { digestKey, digestOf } from './cid.js'
 import type { DirectoryEntry, LoadManifest } from './manifest.js'
-import { DirectoryReadAhead } from './read-ahead.js'
+import { readingAhead } from './read-ahead.js'
 import { directoryEntries, openRoot, type RootInfo } from './walk.js'
 
 /**
@@ -79,16 +79,25 @@ interface Frame {
 
 /**
  * Yields all entries below a directory in post-order, so each subdirectory comes after its
- * contents.
+ * contents. Unless the tree is trusted, and so is local, it loads many directories concurrently.
  *
  * @throws INVALID_ARGUMENT if the CID is a file or directories are nested too deeply,
  *   RESOURCE_EXHAUSTED if there are too many entries, DATA_LOSS if a subdirectory's kind or size
  *   differs from what its parent declares
  */
-export async function* walkFolder(
+export function walkFolder(
   cid: CID,
   load: LoadManifest,
   options: WalkFolderOptions = {},
+): AsyncGenerator<WalkedEntry, void, undefined> {
+  const walk = (load: LoadManifest) => walkInOrder(cid, load, options)
+  return options.isTrusted ? walk(load) : readingAhead(load, walk, { signal: options.signal })
+}
+
+async function* walkInOrder(
+  cid: CID,
+  load: LoadManifest,
+  options: WalkFolderOptions,
 ): AsyncGenerator<WalkedEntry, void, undefined> {
   const { signal, isTrusted = false, maxEntries } = options
   const entriesMax = isTrusted ? Number.POSITIVE_INFINITY : maxEntries || ENTRIES_MAX
@@ -139,23 +148,6 @@ export async function* walkFolder(
       count(known)
       yield { entry, folder, isRepeated: true }
     }
-  }
-}
-
-/**
- * Like {@link walkFolder}, for manifests that may come from peers. It loads many directories
- * concurrently, and none of its loads outlasts the walk.
- */
-export async function* walkRemoteFolder(
-  cid: CID,
-  load: LoadManifest,
-  options: WalkFolderOptions = {},
-): AsyncGenerator<WalkedEntry, void, undefined> {
-  const ahead = new DirectoryReadAhead(load, options.signal)
-  try {
-    yield* walkFolder(cid, ahead.load, options)
-  } finally {
-    await ahead.close()
   }
 }
 

@@ -18,7 +18,7 @@ import {
   openRoot,
   type RootInfo,
   type SlabPool,
-  walkRemoteFolder,
+  walkFolder,
 } from '../content/index.js'
 import type { FetchSession, Offer } from '../exchange/index.js'
 import { allSettledOrThrow, type BlockRef, fetchInRuns, wrongFileHash } from '../read/index.js'
@@ -105,7 +105,7 @@ export class TemporaryReader {
    */
   async checkFolder(folder: CID, maxEntries: number): Promise<void> {
     const { signal } = this.#components
-    for await (const _ of walkRemoteFolder(folder, this.#load, { maxEntries, signal }));
+    for await (const _ of walkFolder(folder, this.#load, { maxEntries, signal }));
   }
 
   /** Lists a folder's entries, sorted bytewise by name. */

@@ -31,14 +31,13 @@ import {
   type DirectoryEntry,
   digestOf,
   directoryEntries,
-  eachOnce,
   formatCid,
   type HashPool,
   kindOf,
   type LoadManifest,
   openRoot,
+  remoteTreeBlocks,
   SlabPool,
-  treeBlocks,
   walkFolder,
 } from '../content/index.js'
 import {
@@ -641,7 +640,7 @@ export class FilesService {
     let bytes = 0
     let complete = true
     const load = this.#fetcher.loader(session)
-    const blocks = treeBlocks(cid, load, { ...options, skip: eachOnce() })
+    const blocks = remoteTreeBlocks(cid, load, options)
     for await (const batch of batches(blocks, LOOKUP_BLOCKS)) {
       const here = await store.has(
         batch.map(({ digest }) => digest),

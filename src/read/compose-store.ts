@@ -4,12 +4,11 @@ import { type AbortOptions, DpsError } from '../base/index.js'
 import {
   type ComposeStore,
   digestOf,
-  eachOnce,
   formatCid,
   type HashPool,
   kindOf,
   type LoadManifest,
-  treeBlocks,
+  remoteTreeBlocks,
 } from '../content/index.js'
 import type { ChunkStore, Lease, NewChunk } from '../store/index.js'
 import { getIfIntact } from './fetch-run.js'
@@ -47,7 +46,7 @@ export async function keepManifests(
     await store.put([{ digest: digestOf(manifest), kind: 'manifest', bytes }], options)
     return bytes
   }
-  for await (const _ of treeBlocks(cid, keep, { signal: options.signal, skip: eachOnce() }));
+  for await (const _ of remoteTreeBlocks(cid, keep, { signal: options.signal }));
 }
 
 /**

@@ -14,7 +14,7 @@ import {
   openEntry,
   openRoot,
   type SlabPool,
-  walkRemoteFolder,
+  walkFolder,
 } from '../content/index.js'
 import type { Offer } from '../exchange/index.js'
 import type { EntryKind } from '../ingest/index.js'
@@ -170,7 +170,7 @@ export class FetchRun {
       this.#push({ type: 'folder', cid: formatCid(cid), sizeBytes, storedBytes })
     })
     try {
-      for await (const { entry, isRepeated } of walkRemoteFolder(cid, this.load, options)) {
+      for await (const { entry, isRepeated } of walkFolder(cid, this.load, options)) {
         if (isRepeated) {
           walkedBytes += entry.sizeBytes
           this.#doneBytes += entry.sizeBytes

@@ -1,4 +1,4 @@
-/** Fetches a large file in runs of consecutive chunks, each of which fills one slab. */
+/** Fetches a large file in runs of consecutive chunks, each of which fits into one slab. */
 import type { CID } from 'multiformats/cid'
 import { childController, DpsError, runs } from '../base/index.js'
 import { type FileChunk, formatCid, type SlabPool } from '../content/index.js'
@@ -21,8 +21,8 @@ export interface RunSteps {
 }
 
 /**
- * Fetches a file in runs of consecutive chunks. Fills one run per free slab concurrently, and
- * consumes the runs in order.
+ * Fetches a file in runs of consecutive chunks. Fills as many runs concurrently as fit into the
+ * free slabs, and consumes the runs in order.
  *
  * @throws the first error from a step or from `chunks`, once all steps have settled
  */
@@ -37,7 +37,8 @@ export async function fetchInRuns(
   let inOrder: Promise<void> = Promise.resolve()
   try {
     for await (const refs of runs(chunks, SLAB_BYTES)) {
-      const slab = await slabs.acquire({ signal })
+      const bytes = refs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+      const slab = await slabs.acquire({ signal, bytes })
       let end = 0
       const run = refs.map((ref) => {
         end += ref.sizeBytes
@@ -46,7 +47,7 @@ export async function fetchInRuns(
       const filled = fill(run, signal)
       filled.catch((error) => controller.abort(error))
       inOrder = afterBoth(inOrder, filled)
-        .then(() => consume(slab.buffer.subarray(0, end), run))
+        .then(() => consume(slab.buffer, run))
         .finally(() => {
           release(run)
           slab.release()

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { FairLimit, OWNER_PARTY, type Party } from '../../src/base/index.js'
+import { FairLimit, forEachConcurrently, OWNER_PARTY, type Party } from '../../src/base/index.js'
 
 /** Takes all that the party can get. */
 function fill(limit: FairLimit, party: Party): number {
@@ -58,4 +58,17 @@ test('each party queues in order and independently, and a cancelled waiter unblo
   await Promise.all(rest)
   expect(entered.slice(3)).toEqual(['a4', 'a5'])
   expect(limit.waiting).toEqual([])
+})
+
+test('limit: weighted tasks start in order, and one above the limit runs alone', async () => {
+  const waves: number[][] = []
+  let running = 0
+  const work = async (weight: number) => {
+    if (running++ === 0) waves.push([])
+    waves.at(-1)!.push(weight)
+    await new Promise(setImmediate)
+    running--
+  }
+  await forEachConcurrently(10, [4, 6, 20, 1, 2, 7], work, (weight) => weight)
+  expect(waves).toEqual([[4, 6], [20], [1, 2, 7]])
 })

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { FolderArrival } from '../../src/cli/local/arriving-folder.js'
+import { FolderListings } from '../../src/cli/local/folder-listings.js'
 import type { Folder, FolderEntry } from '../../src/cli/local/write-folder.js'
 
 const entry = (name: string, kind: string, sizeBytes: number): FolderEntry => ({
@@ -83,4 +84,79 @@ test('arriving folder: a listing that fails during an outage continues after the
   arrival.end()
   await done
   expect(names).toEqual(['a', 'b', 'c', 'z', 'end'])
+})
+
+/**
+ * Walks a distant tree in which each folder of level `n` has `widths[n]` subfolders. All listings
+ * that are running end in the same round trip.
+ */
+async function walkDistant(widths: number[], { failing = '', mayReadAhead = true } = {}) {
+  const seen = { trips: 0, listings: 0, paths: [] as string[] }
+  let trip: Promise<void> | undefined
+  const distant = (source: string, level: number): Folder => ({
+    source,
+    async *entries() {
+      seen.listings++
+      trip ??= setImmediate().then(() => {
+        seen.trips++
+        trip = undefined
+      })
+      await trip
+      yield entry('file', 'file', 1)
+      if (source === failing) throw new Error('unreadable')
+      for (let i = 0; i < (widths[level] ?? 0); i++) yield entry(`${i}`, 'directory', 1)
+    },
+    folder: ({ name }) => distant(`${source}/${name}`, level + 1),
+  })
+  const { signal } = new AbortController()
+  const listings = new FolderListings<Folder, FolderEntry>(signal, () => mayReadAhead)
+  const visit = async (parent: Folder) => {
+    for await (const { entry, folder } of listings.entries(parent)) {
+      seen.paths.push(`${parent.source}/${entry.name}`)
+      if (folder) await visit(folder).catch(() => seen.paths.push(`${folder.source} failed`))
+    }
+  }
+  await visit(distant('root', 0))
+  listings.close()
+  return seen
+}
+
+test.each([
+  [[50], 3],
+  [[8, 8, 8], 22],
+  [[1, 2500], 85],
+])('listings: folders of the widths %j take at most %i round trips', async (widths, tripsMax) => {
+  const serial = await walkDistant(widths, { mayReadAhead: false })
+  expect(serial.trips).toBe(serial.listings)
+  const { paths, trips, listings } = await walkDistant(widths)
+  expect(paths).toEqual(serial.paths)
+  expect(trips).toBeLessThanOrEqual(tripsMax)
+  // Only a large folder is listed twice.
+  expect(listings).toBeLessThanOrEqual(serial.listings + 1)
+})
+
+test('listings: only a few thousand folders of an endless tree are listed ahead', async () => {
+  let listed = 0
+  const endless: Folder = {
+    source: 'root',
+    async *entries() {
+      // Ends the test if nothing else does.
+      if (++listed < 50_000) yield* ['a', 'b'].map((name) => entry(name, 'directory', 1))
+    },
+    folder: () => ({ ...endless }),
+  }
+  const listings = new FolderListings<Folder, FolderEntry>(new AbortController().signal)
+  await listings.entries(endless).next()
+  await setImmediate()
+  listings.close()
+  expect(listed).toBeGreaterThan(1000)
+  expect(listed).toBeLessThan(4096)
+})
+
+test('listings: a folder that fails does so in its turn, and the others are still listed ahead', async () => {
+  const failing = 'root/3'
+  const { paths, trips } = await walkDistant([100], { failing })
+  expect(paths).toEqual((await walkDistant([100], { failing, mayReadAhead: false })).paths)
+  expect(paths).toContain('root/3/file')
+  expect(trips).toBeLessThanOrEqual(6)
 })

@@ -191,6 +191,21 @@ test('slab pool: limits the number of slabs, and lends them in request order', a
   expect(order).toEqual(['c', 'd'])
 })
 
+test('slab pool: small parts share a slab, which is free again when all are released', async () => {
+  const slabs = new SlabPool({ slabBytes: 10, slabs: 2 })
+  const parts = await Promise.all([4, 10, 4, 2].map((bytes) => slabs.acquire({ bytes })))
+  for (const [i, { buffer }] of parts.entries()) buffer.fill(i)
+  expect(parts.map(({ buffer }) => buffer.join(''))).toEqual(['0000', '1111111111', '2222', '33'])
+  let served = 0
+  const waiting = [5, 5].map((bytes) => slabs.acquire({ bytes }).then(() => served++))
+  parts[0]!.release()
+  parts[2]!.release()
+  await new Promise(setImmediate)
+  expect(served).toBe(0)
+  parts[3]!.release()
+  await Promise.all(waiting)
+})
+
 test('slab pool: aborting or closing the pool cancels a wait', async () => {
   const slabs = new SlabPool({ slabBytes: 16, slabs: 1 })
   const held = await slabs.acquire()

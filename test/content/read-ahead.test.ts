@@ -4,9 +4,11 @@ import {
   DirectoryTreeBuilder,
   digestKey,
   digestOf,
+  eachOnce,
   type LoadManifest,
+  remoteTreeBlocks,
+  treeBlocks,
   walkFolder,
-  walkRemoteFolder,
 } from '../../src/content/index.js'
 import { Blocks, codeOfAsync, collect } from './support.js'
 
@@ -53,14 +55,15 @@ test('read-ahead: a walk yields the same entries, without a round trip for each 
   const { blocks, cid } = await tree(200)
   const { peer, load } = distant(blocks)
   const expected = await collect(walkFolder(cid, blocks.load))
-  expect(await collect(walkRemoteFolder(cid, load))).toEqual(expected)
+  expect(expected).toHaveLength(200 * 4)
+  expect(await collect(walkFolder(cid, load))).toEqual(expected)
   expect(peer.trips).toBeLessThan(40)
 })
 
 test('read-ahead: it stops while the walk is paused', async () => {
   const { blocks, cid } = await tree(100, 50)
   const { peer, load } = distant(blocks)
-  const walk = walkRemoteFolder(cid, load)
+  const walk = walkFolder(cid, load)
   await walk.next()
   while (peer.running > 0) await setImmediate()
   expect(peer.stored.size).toBeLessThan(blocks.map.size - 20)
@@ -73,12 +76,25 @@ test('read-ahead: a missing directory fails the walk when it gets there, and no 
   const { peer, load } = distant(blocks)
   let last = ''
   const walk = async () => {
-    for await (const { folder, entry } of walkRemoteFolder(cid, load)) last = folder + entry.name
+    for await (const { folder, entry } of walkFolder(cid, load)) last = folder + entry.name
   }
   await codeOfAsync(walk(), 'NOT_FOUND')
   expect([last, peer.running]).toEqual(['1004', 0])
 
   const early = distant(blocks)
-  for await (const _ of walkRemoteFolder(cid, early.load)) break
+  for await (const _ of walkFolder(cid, early.load)) break
   expect(early.peer.running).toBe(0)
+})
+
+test('read-ahead: the blocks of a tree come in the same order, and skipped ones are not loaded', async () => {
+  const { blocks, leaves, cid } = await tree(200)
+  const { peer, load } = distant(blocks)
+  const isSkipped = (digest: Uint8Array) =>
+    digestKey(digest) === digestKey(digestOf(leaves[7]!.cid))
+  const isRepeated = eachOnce()
+  const skip = (digest: Uint8Array) => isSkipped(digest) || isRepeated(digest)
+  const expected = await collect(treeBlocks(cid, blocks.load, { skip }))
+  expect(await collect(remoteTreeBlocks(cid, load, { isSkipped }))).toEqual(expected)
+  expect(peer.trips).toBeLessThan(40)
+  expect(peer.stored).not.toContain(`${leaves[7]!.cid}`)
 })

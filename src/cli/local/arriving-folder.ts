@@ -61,9 +61,9 @@ export class FolderArrival {
     const arrival = this
     return {
       ...folder,
-      async *entries() {
+      async *entries(signal) {
         let next = offset
-        for await (const entry of arrival.#listing(folder)) {
+        for await (const entry of arrival.#listing(folder, signal)) {
           await arrival.#passed(next)
           if (entry.kind === 'directory') offsets.set(entry, next)
           if (entry.kind !== 'symlink') next += entry.sizeBytes
@@ -80,18 +80,18 @@ export class FolderArrival {
    * needed because the listing of a large folder runs ahead of the fetch and, unlike the fetch,
    * fails during an outage.
    */
-  async *#listing(folder: Folder): AsyncGenerator<FolderEntry> {
+  async *#listing(folder: Folder, signal?: AbortSignal): AsyncGenerator<FolderEntry> {
     const wasRunning = this.isRunning
     let listed = 0
     try {
-      for await (const entry of folder.entries()) {
+      for await (const entry of folder.entries(signal)) {
         listed++
         yield entry
       }
     } catch (error) {
       if (!wasRunning) throw error
       await this.completed()
-      for await (const entry of folder.entries()) if (listed-- <= 0) yield entry
+      for await (const entry of folder.entries(signal)) if (listed-- <= 0) yield entry
     }
   }
 

@@ -17,8 +17,8 @@
  * the local file system are rejected. Symlinks are created last, so that nothing is written through
  * them, and only if they stay inside the folder.
  *
- * Downloading a file is dominated by round trips, so several files are downloaded concurrently, and
- * small files are read in batches.
+ * A download is dominated by round trips, so subfolders are listed ahead, several files are
+ * downloaded concurrently, and small files are read in batches.
  */
 
 import { randomBytes } from 'node:crypto'
@@ -61,6 +61,7 @@ import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, grouped, humanBytes, shown } from '../output/format.js'
 import { type DownloadInit, download, noteKept, writeBytes } from './download.js'
 import { ExtraEntries } from './extra-entries.js'
+import { FolderListings } from './folder-listings.js'
 import { isDiskFull, requireSpace } from './free-space.js'
 import { displayPath, updateHint } from './get-place.js'
 import { NAME_TAKEN, WrittenNames } from './names.js'
@@ -73,7 +74,8 @@ import { hasBytes, hasChunksOf, haveSameBytes, SmallFileMatcher } from './unchan
 export interface Folder {
   /** The folder's CID, or its path on the drive. */
   source: string
-  entries(): AsyncIterable<FolderEntry>
+  /** @param signal cancels the listing. The default is the command's signal */
+  entries(signal?: AbortSignal): AsyncIterable<FolderEntry>
   /** Returns the subfolder for one of this folder's entries. */
   folder(entry: FolderEntry): Folder
   attributes?: FileAttributes
@@ -103,11 +105,10 @@ export interface FolderEntry {
 
 /** Returns a {@link Folder} that lists the folder with the given CID through the node. */
 export function contentFolder(context: CommandContext, node: RetryingNode, cid: string): Folder {
-  const { settings, signal } = context
-  const request = { cid, timeoutMs: settings.get.timeoutMs }
+  const request = { cid, timeoutMs: context.settings.get.timeoutMs }
   return {
     source: cid,
-    entries: () =>
+    entries: (signal = context.signal) =>
       retryingEntries(node, async function* (client) {
         for await (const entry of client.content.list(request, { signal })) {
           const { nameBytes, targetBytes } = entry
@@ -223,9 +224,12 @@ interface LeftOutEntry {
   hasFailed: boolean
 }
 
-// Downloads mostly wait for round trips, so several run concurrently. The number is small to limit
-// the load on the disk.
-const DOWNLOADS_AT_ONCE = 8
+/** Maximum total size, in bytes, of the files that are downloaded concurrently, each in its own call. */
+const DOWNLOAD_WINDOW_BYTES = 6 * 1024 * 1024
+/** A file counts at least this much, which limits the number of calls. */
+const DOWNLOAD_BYTES_MIN = DOWNLOAD_WINDOW_BYTES / 24
+/** A large file counts this much. Only a few run at once, to limit the load on the disk. */
+const DOWNLOAD_BYTES_MAX = DOWNLOAD_WINDOW_BYTES / 8
 /** Maximum number of extra local entries that the text output lists. */
 const EXTRA_SHOWN_MAX = 20
 /**
@@ -366,7 +370,8 @@ class FolderWriter {
   readonly #makesWay: boolean
   readonly #links: FetchedSymlink[] = []
   readonly #running = new Set<Promise<void>>()
-  readonly #downloads = new Limit(DOWNLOADS_AT_ONCE)
+  readonly #downloads = new Limit(DOWNLOAD_WINDOW_BYTES)
+  readonly #listings: FolderListings<Folder, FolderEntry>
   readonly #small: SmallFileReader | undefined
   readonly #maxEntries: number
   readonly #merged = new WrittenNames()
@@ -394,6 +399,8 @@ class FolderWriter {
     if (init.merge) this.written.merged = { unchangedFiles: 0, extra: [] }
     this.#maxEntries = init.maxEntries ?? Number.POSITIVE_INFINITY
     this.#arrival = init.arrival
+    // Listing a folder before the node's fetch reaches it would download it twice.
+    this.#listings = new FolderListings(context.signal, () => !init.arrival?.isRunning)
   }
 
   /** Whether this command has already timed out waiting for some part of the folder. */
@@ -409,7 +416,7 @@ class FolderWriter {
    */
   async folder(folder: Folder, names: readonly string[], isNew: boolean): Promise<void> {
     const extra = isNew ? undefined : await ExtraEntries.of(this.#local.pathOf(names))
-    for await (const entry of folder.entries()) {
+    for await (const { entry, folder: subfolder } of this.#listings.entries(folder)) {
       if (++this.#entries > this.#maxEntries)
         this.#failure ??= { error: tooManyEntries(this.#maxEntries) }
       if (this.#failure !== undefined) throw this.#failure.error
@@ -420,9 +427,9 @@ class FolderWriter {
         this.#refuse(path, problem)
       } else if (entry.kind === 'symlink') {
         this.#links.push({ path, target: entry.target })
-      } else if (entry.kind === 'directory') {
+      } else if (subfolder !== undefined) {
         await this.makeFolder(path, entry.attributes)
-          .then((isNew) => this.folder(folder.folder(entry), path, isNew))
+          .then((isNew) => this.folder(subfolder, path, isNew))
           .catch((error) => this.#fail(path, error))
       } else {
         await this.#startFile(entry, path)
@@ -437,6 +444,7 @@ class FolderWriter {
 
   /** Waits for all files to be written, and then creates the symlinks. */
   async finish(): Promise<void> {
+    this.#listings.close()
     await Promise.all(this.#running)
     if (this.#failure !== undefined) throw this.#failure.error
     for (const link of this.#links) {
@@ -449,6 +457,7 @@ class FolderWriter {
   /** Stops starting new files, and waits for the ones in progress. */
   async abandon(): Promise<void> {
     this.#failure ??= { error: new DpsError('CANCELLED', 'abandoned') }
+    this.#listings.close()
     await Promise.allSettled(this.#running)
     await this.#local.abandon()
   }
@@ -537,7 +546,7 @@ class FolderWriter {
         return await this.#endFile(entry, earlier)
       }
       if (bytes !== undefined) writeBytes(bytes, init)
-      else await this.#downloads.run(() => this.#download(entry, init))
+      else await this.#inWindow(entry, () => this.#download(entry, init))
       // With some sources, the only way to compare is to download the file first.
       const isCopy =
         old !== undefined &&
@@ -572,7 +581,12 @@ class FolderWriter {
     if (isSmall && (await this.#smallMatcher.matches(path, entry.cid))) return true
     // Downloading small files in a batch is cheaper than listing the chunks of each one.
     if (entry.sizeBytes <= SMALL_FILE_BYTES_MAX) return undefined
-    return this.#downloads.run(() => hasChunksOf(path, entry.from ?? this.#client, entry))
+    return this.#inWindow(entry, () => hasChunksOf(path, entry.from ?? this.#client, entry))
+  }
+
+  #inWindow<T>({ sizeBytes }: FolderEntry, work: () => Promise<T>): Promise<T> {
+    const bytes = Math.min(DOWNLOAD_BYTES_MAX, Math.max(DOWNLOAD_BYTES_MIN, sizeBytes))
+    return this.#downloads.run(work, bytes)
   }
 
   /**

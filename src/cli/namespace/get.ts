@@ -57,10 +57,10 @@ function pathFolder(context: CommandContext, node: RetryingNode, init: PathFolde
   return {
     ...(attributes !== undefined && { attributes }),
     source: path,
-    entries: () =>
+    entries: (listing = signal) =>
       retryingEntries(node, async function* ({ namespace }) {
         const request = { path, ...state, buckets: true }
-        for await (const { entries } of namespace.listPath(request, { signal })) {
+        for await (const { entries } of namespace.listPath(request, { signal: listing })) {
           for (const { name, path, kind, cid, sizeBytes, target, mode, mtimeNs } of entries) {
             if (isBucket({ name, path })) {
               context.noteAsIs(`note: skipped the bucket ${name}; use an S3 client to download it`)

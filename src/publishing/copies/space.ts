@@ -6,7 +6,7 @@
  */
 import type { CID } from 'multiformats/cid'
 import { DpsError, humanBytes, SerialQueue, toDpsError, withDeadline } from '../../base/index.js'
-import { digestOf, eachOnce, formatCid, kindOf, treeBlocks } from '../../content/index.js'
+import { digestOf, formatCid, kindOf, remoteTreeBlocks } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
 import type { FetchGuard } from '../../read/index.js'
 import { type ChunkStore, claimsOf, type Pin, type References } from '../../store/index.js'
@@ -116,12 +116,10 @@ export class CopySpace {
       inspect: async (load, signal) => {
         if (sizeBytes <= leftBytes) return
         await this.#queue.run(async () => live.count(await this.#liveCopies(publisher, replaces)))
-        const isRepeated = eachOnce()
-        const skip = (digest: Uint8Array) =>
-          live.has({ digest, kind: 'manifest' }) || isRepeated(digest)
+        const isSkipped = (digest: Uint8Array) => live.has({ digest, kind: 'manifest' })
         const seen = new Set<string>()
         let newBytes = 0
-        for await (const block of treeBlocks(cid, load, { signal, skip })) {
+        for await (const block of remoteTreeBlocks(cid, load, { signal, isSkipped })) {
           if (live.has(block) || seen.has(blockKey(block))) continue
           seen.add(blockKey(block))
           newBytes += block.sizeBytes
