@@ -2,11 +2,11 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { lstatSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { ZipWriter } from '../../src/gateway/http/zip.js'
 import { collect } from '../support/files.js'
 import { bound, NamespaceWorld } from '../support/namespace.js'
-import { tempDir } from '../support/temp.js'
+import { eventually, tempDir } from '../support/temp.js'
 import { auth, bytesOf, startApi } from './fakes.js'
 
 /** Reads a zip file with another program. */
@@ -27,7 +27,8 @@ function listed(path: string): Listed[] {
 
 async function world() {
   const { namespace, files } = await (await NamespaceWorld.create()).start()
-  const { url } = await startApi({ namespace: bound(namespace), files: bound(files) })
+  const served = bound(namespace)
+  const { url } = await startApi({ namespace: served, files: bound(files) })
   const put = async (path: string, bytes: Uint8Array) => {
     const source = (async function* () {
       yield bytes
@@ -43,7 +44,7 @@ async function world() {
     writeFileSync(file, Buffer.from(await answer.arrayBuffer()))
     return { file, disposition: answer.headers.get('content-disposition') }
   }
-  return { namespace, put, zipOf, url }
+  return { namespace, served, put, zipOf, url }
 }
 
 describe.skipIf(!has('python3', '--version') || !has('unzip', '-v'))('zip files', () => {
@@ -93,6 +94,23 @@ describe.skipIf(!has('python3', '--version') || !has('unzip', '-v'))('zip files'
       const { file } = await zipOf(`/?zip&${query}`)
       expect(listed(file).map(([name]) => name)).toEqual(['a/', 'a/x', 'ab'])
     }
+  })
+
+  test('small files of many folders are opened in one round trip, and keep their order', async () => {
+    const { namespace, served, put, zipOf } = await world()
+    const folders = [...'abcdefghij']
+    for (const name of folders) {
+      await namespace.mkdir(`/${name}`)
+      await put(`/${name}/x`, Buffer.from(name))
+    }
+    const { open } = served
+    const opening = vi.spyOn(served, 'open')
+    const allAsked = eventually('all are opened', () => opening.mock.calls.length === 10)
+    opening.mockImplementation((...request) => allAsked.then(() => open(...request)))
+    const { file } = await zipOf('/?zip')
+    const names = folders.flatMap((name) => [`${name}/`, `${name}/x`])
+    expect(listed(file).map(([name]) => name)).toEqual(names)
+    expect(execFileSync('unzip', ['-p', file]).toString()).toBe(folders.join(''))
   })
 
   test('a zip file with 70,000 entries', () => {

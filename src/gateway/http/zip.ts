@@ -81,7 +81,7 @@ export class ZipWriter {
   }
 
   /**
-   * Returns the complete entry for a folder, or for a symbolic link with its target as `content`.
+   * Returns the complete entry for a folder, a small file, or a symlink with its target as `content`.
    */
   small(entry: ZipEntry, content: Buffer = Buffer.alloc(0)): Buffer {
     const sizeBytes = content.length

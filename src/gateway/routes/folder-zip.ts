@@ -1,6 +1,6 @@
 /** Streams a folder of the namespace as a zip archive, which is generated on the fly. */
 
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, readAhead, toDpsError } from '../../base/index.js'
 import { MAX_CHUNK_BYTES } from '../../content/index.js'
 import { joinPath } from '../../metadata/index.js'
 import type { ApiCall } from '../api/api-call.js'
@@ -8,11 +8,26 @@ import { ResponseWriter } from '../http/body.js'
 import type { HttpCall } from '../http/http.js'
 import { type ZipEntry, ZipWriter } from '../http/zip.js'
 import { LISTING_BYTES } from '../limits/budget.js'
-import type { NamespaceFiles, OpenPath, PathInfo } from '../services.js'
+import type { NamespaceFiles, PathInfo } from '../services.js'
 import { describeFile } from './byte-transfer.js'
 
 /** POSIX file type bits. They are not included in the mode of an entry. */
 const TYPE_BITS = { file: 0o100000, directory: 0o040000, symlink: 0o120000 }
+
+/** Total size of the small files that are read concurrently, because each may wait for another node. */
+const AHEAD_BYTES = 2 * 1024 * 1024
+/** Maximum size of a file that is read ahead. */
+const SMALL_BYTES_MAX = AHEAD_BYTES / 8
+/** What any entry counts at least, which limits the number of open files. */
+const ENTRY_BYTES_MIN = AHEAD_BYTES / 32
+
+/** An entry of the drive, and its path in the archive. */
+interface Member {
+  info: PathInfo
+  name: string
+  /** The content of a file that was read ahead. */
+  bytes?: Buffer
+}
 
 export interface FolderZip {
   path: string
@@ -49,12 +64,35 @@ export async function sendFolderZip(
     response.end()
     return
   }
-  await memory.reserveResponse(LISTING_BYTES + MAX_CHUNK_BYTES, options)
+  const aheadBytes = AHEAD_BYTES + SMALL_BYTES_MAX
+  await memory.reserveResponse(LISTING_BYTES + MAX_CHUNK_BYTES + aheadBytes, options)
   const writer = new ResponseWriter(response, memory)
   const zip = new ZipWriter()
   const write = async (piece: Uint8Array) => await writer.write(piece, options)
 
-  const addFile = async (entry: ZipEntry, content: OpenPath) => {
+  /** Returns undefined if the file has been removed. */
+  const open = ({ path }: PathInfo) =>
+    namespace.open(path, options).catch(async (error) => {
+      if (!(await isRemoved(path))) throw error
+    })
+
+  const withSmallContent = async (member: Member): Promise<Member> => {
+    const content = isSmallFile(member.info) ? await open(member.info) : undefined
+    if (!content) return member
+    try {
+      // The file may have been replaced since it was listed.
+      if (content.sizeBytes > Math.max(ENTRY_BYTES_MIN, member.info.sizeBytes)) return member
+      const pieces: Uint8Array[] = []
+      for await (const piece of content.stream(options)) pieces.push(piece)
+      return { ...member, bytes: Buffer.concat(pieces) }
+    } finally {
+      content.close()
+    }
+  }
+
+  const addFile = async (entry: ZipEntry, info: PathInfo) => {
+    const content = await open(info)
+    if (!content) return
     try {
       await write(zip.begin(entry, content.sizeBytes))
       for await (const piece of content.stream(options)) {
@@ -67,24 +105,28 @@ export async function sendFolderZip(
     }
   }
 
-  const add = async (info: PathInfo, above: string): Promise<void> => {
+  const add = async ({ info, name, bytes }: Member): Promise<void> => {
     const { kind, attributes, target = '' } = info
-    // Some unzip tools treat a backslash as a path separator, and could then write files outside
-    // the target folder.
-    const name = above + info.name.replaceAll('\\', '_')
     const mtimeMs = Number(attributes.mtimeNs / 1_000_000n)
     const entry = { name, mode: TYPE_BITS[kind] | attributes.mode, mtimeMs }
-    if (kind === 'symlink') {
-      await write(zip.small(entry, Buffer.from(target)))
-    } else if (kind === 'file') {
-      const content = await namespace.open(info.path, options).catch(async (error) => {
-        if (!(await isRemoved(info.path))) throw error
-      })
-      if (content) await addFile(entry, content)
-    } else {
-      const inside = info.name === '' ? '' : `${name}/`
-      if (inside !== '') await write(zip.small({ ...entry, name: inside }))
-      for await (const each of entriesOf(info.path)) await add(each, inside)
+    if (kind === 'file' && bytes === undefined) await addFile(entry, info)
+    else await write(zip.small(entry, kind === 'symlink' ? Buffer.from(target) : bytes))
+  }
+
+  async function* members(
+    infos: Iterable<PathInfo> | AsyncIterable<PathInfo>,
+    above: string,
+  ): AsyncGenerator<Member> {
+    for await (const info of infos) {
+      // Some unzip tools treat a backslash as a path separator, and could then write files outside
+      // the target folder.
+      const name = above + info.name.replaceAll('\\', '_')
+      if (info.kind !== 'directory') yield { info, name }
+      else {
+        const inside = info.name === '' ? '' : `${name}/`
+        if (inside !== '') yield { info, name: inside }
+        yield* members(entriesOf(info.path), inside)
+      }
     }
   }
 
@@ -102,10 +144,17 @@ export async function sendFolderZip(
       (error) => toDpsError(error).code === 'NOT_FOUND',
     )
 
-  if (names.length === 0) await add(folder, '')
-  for (const info of chosen) await add(info, '')
+  const all = members(names.length === 0 ? [folder] : chosen, '')
+  const weightOf = ({ info }: Member) =>
+    Math.max(ENTRY_BYTES_MIN, isSmallFile(info) ? info.sizeBytes : 0)
+  for await (const member of readAhead(all, withSmallContent, AHEAD_BYTES, weightOf))
+    await add(member)
   for (const piece of zip.finish()) await write(piece)
   response.end()
+}
+
+function isSmallFile({ kind, sizeBytes }: PathInfo): boolean {
+  return kind === 'file' && sizeBytes <= SMALL_BYTES_MAX
 }
 
 /**
