@@ -118,6 +118,12 @@ export interface FetchSessionInit extends RequestIds {
    * @default 150
    */
   hedgeMsMin?: number
+  /**
+   * The estimated size of the root block, in bytes. Small roots of concurrent sessions share their
+   * requests, and an estimate that is too low costs only additional round trips.
+   * @default it may be large
+   */
+  rootBytes?: number
 }
 
 const TICK_MS = 50
@@ -191,7 +197,7 @@ export class FetchSession {
    * last block that was fetched this way, so that many manifests of small files fit in one request
    * window.
    */
-  #guessedBytes = SIZE_GUESS_BYTES
+  #guessedBytes: number
   #timer: NodeJS.Timeout | undefined
   #pumping = false
   #progressMs = 0
@@ -207,10 +213,12 @@ export class FetchSession {
       stallTimeoutMs: STALL_TIMEOUT_MS,
       requestTimeoutMs: 120_000,
       hedgeMsMin: 150,
+      rootBytes: SIZE_GUESS_BYTES,
       whyUnreadable: async () => undefined,
       whyNoPeers: () => undefined,
       ...init,
     }
+    this.#guessedBytes = Math.min(SIZE_GUESS_BYTES, this.#init.rootBytes)
     this.#log = (components.log ?? silentLog).child({
       component: 'exchange',
       ...idFieldsOf(init),

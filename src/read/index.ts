@@ -22,6 +22,7 @@ export {
   type ContentSession,
   type FilesNetwork,
   offlineNetwork,
+  type SessionOptions,
   type SessionWrapper,
 } from './network.js'
 export { OpenExtents } from './open-extents.js'

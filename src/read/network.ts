@@ -88,6 +88,10 @@ export interface SessionOptions extends RequestIds {
    * @default an outage is treated like any other stall
    */
   outage?: OutagePolicy | undefined
+  /** See `FetchSessionInit.hedgeMsMin`. */
+  hedgeMsMin?: number
+  /** See `FetchSessionInit.rootBytes`. */
+  rootBytes?: number
 }
 
 /**

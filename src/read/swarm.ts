@@ -230,7 +230,7 @@ export class SwarmNetwork implements FilesNetwork {
   }
 
   #peerSession(root: CID, options: SessionOptions): ContentSession {
-    const { from, timeoutMs, membersOnly = false, outage } = options
+    const { from, timeoutMs, membersOnly = false, outage, hedgeMsMin, rootBytes } = options
     const { client, hashes, reputation, log, host, isMember } = this.#components
     const strangers = strangersOf(host, isMember)
     const ids = requestIdsOf(options)
@@ -272,6 +272,8 @@ export class SwarmNetwork implements FilesNetwork {
             whyNoPeers,
             stallTimeoutMs: timeoutMs,
             outage,
+            ...(hedgeMsMin !== undefined && { hedgeMsMin }),
+            ...(rootBytes !== undefined && { rootBytes }),
             ...ids,
           },
         )

@@ -127,6 +127,16 @@ test('session: blocks of unknown size that were queued after a large one are not
   expect(retrieve.mock.lastCall![3]).toMatchObject({ expectedBytes: 100 })
 })
 
+test('session: a root that is expected to be small is requested as such', async () => {
+  const { client, peers } = await swarm(1)
+  const { peerId, store } = peers[0]!
+  const retrieve = vi.spyOn(client, 'retrieve')
+  // The estimate is too low, which must not fail the fetch.
+  const cid = store.add(patterned(100 * KIB))
+  expect(await session(client, [peerId], { rootBytes: 300 }).fetch({ cid })).toHaveLength(100 * KIB)
+  expect(retrieve.mock.lastCall![3]).toMatchObject({ expectedBytes: 300 })
+})
+
 test('session: chunks missing from one provider are fetched from the other', async () => {
   const { client, peers } = await swarm(2)
   const chunks = chunksOf(30, 64 * KIB)

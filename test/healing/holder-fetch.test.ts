@@ -8,7 +8,7 @@ import { Verifier } from '../../src/healing/index.js'
 import { contentOf, extentOf, type PutItem } from '../../src/metadata/index.js'
 import { ATTRIBUTES } from '../metadata/namespace-support.js'
 import { randomBytes } from '../support/data.js'
-import { collect } from '../support/files.js'
+import { collect, pieces } from '../support/files.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
 import { collected, NamespaceWorld, type Process, type SoloMetadata } from '../support/namespace.js'
 import { listedBy } from '../support/problems.js'
@@ -68,6 +68,39 @@ describe('holders fetch their missing data', () => {
     resume()
     await eventually('it has all', () => isComplete(node))
   })
+
+  test.each([
+    [100, 4096],
+    [40, 100_000],
+  ])(
+    'the data of %i files of %i bytes is requested in one round trip',
+    async (count, sizeBytes) => {
+      const { it, other } = await wiped(async ({ namespace }) => {
+        const putOne = (_: unknown, i: number) =>
+          collect(namespace.putStream(pieces(randomBytes(sizeBytes, i + 1), MIB), `/f${i}`, {}))
+        await Promise.all(Array.from({ length: count }, putOne))
+      })
+      it.members.push(other)
+      let respond = () => {}
+      const roundTrip = new Promise<void>((resolve) => {
+        respond = resolve
+      })
+      onTestFinished(respond)
+      const get = other.get.bind(other)
+      let requestedBytes = 0
+      other.get = async (digest) => {
+        const block = await get(digest)
+        if (block?.kind !== 'chunk') return block
+        requestedBytes += block.bytes.length
+        await roundTrip
+        return block
+      }
+      const node = await it.start()
+      await eventually('all are requested', () => requestedBytes === count * sizeBytes)
+      respond()
+      await eventually('it has all', () => isComplete(node))
+    },
+  )
 
   test('an emptied disk gets everything back from members, and never asks strangers for private files', async () => {
     const { it, other } = await wiped(async (process) => {
@@ -182,6 +215,27 @@ describe('holders fetch their missing data', () => {
     await it.start()
     await eventually('it is here again', async () => (await it.store.has([digestOf(cid)]))[0])
     expect(await collect(it.store.corruptChunks())).toEqual([])
+  })
+
+  test('corrupt chunks are requested in one round trip', async () => {
+    const it = await NamespaceWorld.create()
+    const first = await it.start()
+    const other = new MemoryChunkStore()
+    const digests = []
+    for (const name of 'abcdef') digests.push(digestOf(parseCid(await put(first, `/${name}`))))
+    await first.stop()
+    for (const digest of digests) {
+      await other.put([{ digest, ...(await it.store.get(digest))! }])
+      await it.store.quarantine(digest, 'a bit flipped')
+    }
+    it.members.push(other)
+    const get = other.get.bind(other)
+    const getting = vi.spyOn(other, 'get')
+    const allAsked = eventually('all are requested', () => getting.mock.calls.length >= 6)
+    getting.mockImplementation((digest) => allAsked.then(() => get(digest)))
+    await it.start()
+    await allAsked
+    await eventually('none is left', async () => !(await collect(it.store.corruptChunks())).length)
   })
 
   test('the files on a disk that fails while the node is running are fetched immediately', async () => {

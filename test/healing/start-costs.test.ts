@@ -467,7 +467,7 @@ async function keeper(path = '/kept') {
   state.run({ type: 'remove', place: place('/kept/removed'), recursive: true, by: SELF })
   await run((folders) => collect(folders.add(path)))
   const isKept = (text: string) => kept.has(`${cidOfBytes(fileId(text))}`)
-  return { state, lead, run, isKept, table }
+  return { state, lead, run, isKept, table, fetching }
 }
 
 /** Lets the first look after a start be due. */
@@ -496,6 +496,26 @@ test('kept folders: startup fetches newly added files, and defers counting and r
   expect((await run(muchLater)).listed).toMatchObject([{ files: 2_105 }])
   expect(isKept('a')).toBe(false)
   expect((await run()).rows).toBeLessThan(20)
+})
+
+test('kept folders: new files in many folders are fetched in one round trip, each content once', async () => {
+  const { state, run, fetching } = await keeper()
+  for (let i = 0; i < 60; i++) putText(state, `/kept/new${i}/file`, `text ${i % 50}`)
+  const perTrip: number[] = []
+  let trip: Promise<number> | undefined
+  fetching.mockImplementation(() => {
+    trip ??= new Promise((resolve) => {
+      perTrip.push(0)
+      setImmediate(() => {
+        trip = undefined
+        resolve(0)
+      })
+    })
+    perTrip.push(perTrip.pop()! + 1)
+    return trip
+  })
+  expect((await run()).listed).toMatchObject([{ missingFiles: 0 }])
+  expect(perTrip).toEqual([50])
 })
 
 test('kept folders: startup finds new files however the path was spelled', async () => {

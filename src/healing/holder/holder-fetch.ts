@@ -24,6 +24,7 @@
 import type { CID } from 'multiformats/cid'
 import {
   type AbortOptions,
+  batches,
   DiskFullError,
   DpsError,
   forEachConcurrently,
@@ -62,6 +63,13 @@ import {
 import type { Log, UserDelays } from '../../observability/index.js'
 import { Fetcher, type FilesNetwork, type Missing, missingOf } from '../../read/index.js'
 import type { ChunkStore, Lease, References } from '../../store/index.js'
+import {
+  CATCH_UP_STALL_MS,
+  CATCH_UP_WINDOW_BYTES,
+  catchUpBytes,
+  catchUpSession,
+  LARGE_FILE_BYTES,
+} from './catch-up.js'
 import { Confirmations } from './confirmations.js'
 import type { PlacementSync } from './placement-sync.js'
 import { rebuildSlice } from './rebuild-slice.js'
@@ -73,23 +81,18 @@ import { SliceCheck } from './slice-check.js'
  * batch.
  */
 const PAGE = 256
-/** Number of objects fetched concurrently, which hides the round-trip latency of small files. */
-const CONTENTS_AT_ONCE = 8
 /**
  * Number of objects looked up concurrently on the local disk, so that their lookups can share
  * database calls.
  */
 const LOOKUPS_AT_ONCE = 64
+/** Number of corrupt chunks that are fetched concurrently. Their sizes are unknown. */
+const REPLACED_AT_ONCE = CATCH_UP_WINDOW_BYTES / LARGE_FILE_BYTES
 /**
  * Memory budget for fetching large files, as a number of 4 MiB slabs. This worker has its own pool,
  * so that it never delays user downloads.
  */
 const SLABS = 6
-/**
- * Idle timeout of a fetch. If no peer sends any data for this long, the object is skipped and
- * retried later.
- */
-const STALL_MS = 15_000
 const LEASE_TTL_MS = 3600 * 1000
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 10 * 60 * 1000
@@ -441,7 +444,13 @@ export class HolderFetch implements Part {
         .map((each, i) => ({ ...each, from: sourcesOf(view, each.cid, members[i]!) }))
         .filter(({ cid }) => !this.#confirmations.isLeaving(view, cid))
         .sort((a, b) => a.from.length - b.from.length)
-      await forEachConcurrently(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))
+      await forEachConcurrently(
+        CATCH_UP_WINDOW_BYTES,
+        order,
+        (each) => this.#complete(each, page),
+        // Without a source, it takes a search or a reconstruction.
+        ({ cid, from }) => (from.length === 0 ? LARGE_FILE_BYTES : catchUpBytes(view, cid)),
+      )
       await page.noting
       await withdrawn
       await this.#confirmations.send({ signal })
@@ -507,8 +516,7 @@ export class HolderFetch implements Part {
   async #fetch(cid: CID, from: string | undefined, page: Page): Promise<boolean> {
     const { view, signal, lease } = page
     const session = this.#components.network.openSession(cid, {
-      timeoutMs: STALL_MS,
-      membersOnly: !isPublic(view, cid),
+      ...catchUpSession(view, cid),
       ...(from !== undefined && { from }),
     })
     try {
@@ -600,26 +608,15 @@ export class HolderFetch implements Part {
     const { store, network } = this.#components
     const unreplaced = new Map<string, number>()
     let isReplaced = false
-    for await (const { digest, kind } of store.corruptChunks({ signal })) {
-      const cid = cidOf(kind, digest)
-      const [members = []] = await network.membersWith([cid], { signal })
-      const [from] = members
-      if (from === undefined) {
-        const key = digestKey(digest)
-        unreplaced.set(key, (this.#unreplaced.get(key) ?? 0) + 1)
-        continue
-      }
-      const session = network.openSession(cid, { timeoutMs: STALL_MS, membersOnly: true, from })
-      try {
-        await this.#fetcher.loadBlock(cid, session, undefined, { signal })
-        isReplaced = true
-        this.#log.info({ cid: formatCid(cid), peers: session.peers() }, 'replaced a damaged chunk')
-      } catch (error) {
-        signal.throwIfAborted()
-        this.#log.debug({ err: toDpsError(error) }, 'could not replace a damaged chunk')
-      } finally {
-        session.close()
-      }
+    for await (const chunks of batches(store.corruptChunks({ signal }), PAGE)) {
+      const cids = chunks.map(({ kind, digest }) => cidOf(kind, digest))
+      const members = await network.membersWith(cids, { signal })
+      await forEachConcurrently(REPLACED_AT_ONCE, [...cids.entries()], async ([i, cid]) => {
+        const [from] = members[i]!
+        const key = digestKey(digestOf(cid))
+        if (from === undefined) unreplaced.set(key, (this.#unreplaced.get(key) ?? 0) + 1)
+        else if (await this.#replace(cid, from, signal)) isReplaced = true
+      })
     }
     // Without a barrier, a power cut could undo the repair.
     if (isReplaced) await store.barrier({ signal })
@@ -628,6 +625,24 @@ export class HolderFetch implements Part {
     // during the first.
     if ([...unreplaced.values()].includes(2)) this.#onUnreplaced()
     if (unreplaced.size > 0) await this.#noteCorruptSlices(signal)
+  }
+
+  /** Fetches one corrupt chunk again, and returns whether that succeeded. */
+  async #replace(cid: CID, from: string, signal: AbortSignal): Promise<boolean> {
+    signal.throwIfAborted()
+    const options = { timeoutMs: CATCH_UP_STALL_MS, membersOnly: true, from }
+    const session = this.#components.network.openSession(cid, options)
+    try {
+      await this.#fetcher.loadBlock(cid, session, undefined, { signal })
+      this.#log.info({ cid: formatCid(cid), peers: session.peers() }, 'replaced a damaged chunk')
+      return true
+    } catch (error) {
+      signal.throwIfAborted()
+      this.#log.debug({ err: toDpsError(error) }, 'could not replace a damaged chunk')
+      return false
+    } finally {
+      session.close()
+    }
   }
 
   /**

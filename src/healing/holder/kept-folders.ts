@@ -40,7 +40,6 @@ import {
   type EpochPosition,
   epochPosition,
   isInHistory,
-  isPublic,
   listEntries,
   namesOfPath,
   pathOfNames,
@@ -54,6 +53,7 @@ import {
 import type { Log } from '../../observability/index.js'
 import { Fetcher, type FilesNetwork } from '../../read/index.js'
 import type { ChunkStore, Lease, References } from '../../store/index.js'
+import { CATCH_UP_WINDOW_BYTES, catchUpBytes, catchUpSession } from './catch-up.js'
 
 export interface KeptFoldersComponents {
   metadata: StateReader
@@ -116,8 +116,8 @@ interface File {
 }
 
 const SLABS = 2
-const FILES_AT_ONCE = 8
-const STALL_MS = 15_000
+/** Number of missing files that are collected, across folders, before they are fetched. */
+const BATCH_FILES = 1024
 const LEASE_TTL_MS = 3600_000
 const RETRY_MS = 30_000
 /**
@@ -395,13 +395,10 @@ export class KeptFolders implements Part {
     }
     let isComplete = true
     for (let { folder, paths, missing } of work) {
-      let failed = 0
-      for (const path of paths) {
-        failed += await this.#fetchBelow(view, path, options, () => {
-          missing--
-          report(folder, -1, true)
-        })
-      }
+      const failed = await this.#fetchBelow(view, paths, options, () => {
+        missing--
+        report(folder, -1, true)
+      })
       // Corrects the count, because identical files were counted separately but fetched only once.
       report(folder, failed - missing, false)
       isComplete &&= failed === 0
@@ -410,22 +407,40 @@ export class KeptFolders implements Part {
   }
 
   /**
-   * Fetches the files at or below a path that are not kept yet.
+   * Fetches the files at or below the paths that are not kept yet.
    * @returns the number of files that are still missing
    */
   async #fetchBelow(
     view: View,
-    path: string,
+    paths: readonly string[],
     options: { lease: Lease; signal: AbortSignal },
     onFetched: (cid: CID) => void,
   ): Promise<number> {
     let missing = 0
-    for await (const files of filesBelow(view, path, { signal: options.signal })) {
-      await forEachConcurrently(FILES_AT_ONCE, await this.#lacking(files), async ({ cid }) => {
-        if (await this.#fetch(view, cid, options)) onFetched(cid)
-        else missing++
-      })
+    /** The files to fetch next, each with the number of entries that have this content. */
+    const batch = new Map<string, { cid: CID; entries: number }>()
+    const fetchBatch = async () => {
+      await forEachConcurrently(
+        CATCH_UP_WINDOW_BYTES,
+        [...batch.values()],
+        async ({ cid, entries }) => {
+          if (await this.#fetch(view, cid, options)) onFetched(cid)
+          else missing += entries
+        },
+        ({ cid }) => catchUpBytes(view, cid),
+      )
+      batch.clear()
     }
+    for (const path of paths) {
+      for await (const files of filesBelow(view, path, { signal: options.signal })) {
+        for (const { cid } of await this.#lacking(files)) {
+          const key = formatCid(cid)
+          batch.set(key, { cid, entries: (batch.get(key)?.entries ?? 0) + 1 })
+        }
+        if (batch.size >= BATCH_FILES) await fetchBatch()
+      }
+    }
+    await fetchBatch()
     return missing
   }
 
@@ -460,7 +475,7 @@ export class KeptFolders implements Part {
         walkedMs += performance.now() - startedMs
         this.#report(folder)
         if (folder.missingFiles > 0) {
-          folder.missingFiles = await this.#fetchBelow(view, path, { lease, signal }, (cid) => {
+          folder.missingFiles = await this.#fetchBelow(view, [path], { lease, signal }, (cid) => {
             // The file may have been added after the folder was counted.
             wanted.add(keyOf(cid))
             folder.missingFiles = Math.max(0, folder.missingFiles - 1)
@@ -529,8 +544,7 @@ export class KeptFolders implements Part {
     { lease, signal }: { lease: Lease; signal: AbortSignal },
   ): Promise<boolean> {
     const { network, references, store } = this.#components
-    const membersOnly = !isPublic(view, cid)
-    const session = network.openSession(cid, { timeoutMs: STALL_MS, membersOnly })
+    const session = network.openSession(cid, catchUpSession(view, cid))
     try {
       await this.#fetcher.complete(cid, session, { lease, signal })
       await store.barrier({ signal })
