@@ -183,7 +183,7 @@ for (const [proxy, configure] of Object.entries(PROXIES)) {
       await page.getByLabel('Name').fill('ann')
       await page.getByLabel('Password').fill(PASSWORD)
       await page.getByRole('button', { name: 'Log in' }).click()
-      const uploaded = page.waitForResponse(/\/v1\/uploads\//)
+      const uploaded = page.waitForResponse(/\/v1\/uploads$/)
       // Large enough for a resumable upload.
       const file = join(folder, 'film')
       writeFileSync(file, randomBytes(4_000_000))

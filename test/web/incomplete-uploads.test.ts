@@ -305,13 +305,19 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     const { node, page } = await openFolder()
     const file = join(tempDir(), 'Film.mp4')
     writeFileSync(file, randomBytes(5_000_000))
-    await limitUploads(page, 10_000)
-    const sending = page.waitForRequest((request) => request.method() === 'PATCH')
+    await limitUploads(page, 50_000)
+    const sending = page.waitForRequest(/\/v1\/uploads$/)
     await drop(page, file)
-    const address = (await sending).url()
+    const id = /dpsUploadId (\S+)/.exec((await sending).headers()['upload-metadata']!)![1]!
+    const address = `${node.api}/v1/uploads/${atob(id)}`
     const status = async () =>
       (await page.request.head(address, { headers: { origin: node.api } })).status()
-    expect(await status()).toBe(200)
+    await page
+      .getByRole('img', { name: /^[2-9] %$/ })
+      .first()
+      .waitFor()
+    await button(page, 'Pause all').click()
+    await expect.poll(status).toBe(200)
     await button(page, 'Cancel Film.mp4').click()
     await expect.poll(status).toBe(404)
     expect(await filesIn(node, '/in')).toEqual([])

@@ -7,7 +7,8 @@ import { fileIdOf } from '../file-id/file-id'
 import { copyPath, mtimeNsOf } from './drive'
 import { call, stream } from './rpc'
 
-interface Sending {
+/** Cancels the sending of a file, and receives its progress. */
+export interface Sending {
   signal: AbortSignal
   onProgress(sentBytes: number): void
 }

@@ -16,6 +16,8 @@ export class ApiError extends Error {
   readonly code: string
   /** Advice on how to fix the error, as the CLI would print it. Empty if the node gave none. */
   readonly hint: string
+  /** True if the node has rejected the request only because too many others are running. */
+  isBusy = false
 
   constructor(code: string, message: string, hint = '') {
     super(message)
@@ -104,7 +106,22 @@ export async function request(url: string, init: RequestInit): Promise<Response>
   if (since !== null) for (const listener of staleReadListeners) listener(Date.parse(since))
   if (response.ok) return response
   const body = await response.json().catch(() => ({}))
-  throw errorOf(body, codeOf(response.status))
+  const isBusy = meansBusy(response.status, response.headers.get('retry-after'))
+  throw Object.assign(errorOf(body, codeOf(response.status)), { isBusy })
+}
+
+/** Tells a limit on concurrent requests from a full quota or disk, which has the same code. */
+export function meansBusy(status: number, retryAfter: string | null): boolean {
+  return status === 429 && retryAfter !== null
+}
+
+/** Returns whether the page talks to the node over HTTP/2 or later, where requests share a connection. */
+export function isMultiplexed(): boolean {
+  // A response from the cache or a service worker has no protocol, so check all of them.
+  const responses = ['navigation', 'resource'].flatMap((type) => performance.getEntriesByType(type))
+  return responses.some((each) =>
+    /^h[23]/.test((each as PerformanceResourceTiming).nextHopProtocol),
+  )
 }
 
 /** Maps an HTTP status to an error code, for responses that have no code in their body. */

@@ -5,8 +5,8 @@
  */
 import { fileIdOf } from '../file-id/file-id'
 import { type Entry, fileUrl, mtimeNsOf, readBytes, statPath } from './drive'
-import { uploadOrCopyExisting } from './known'
-import { ApiError, codeOf, errorOf, request } from './rpc'
+import { type Sending, uploadOrCopyExisting } from './known'
+import { ApiError, codeOf, errorOf, meansBusy, request } from './rpc'
 
 export interface UploadOptions {
   signal: AbortSignal
@@ -28,6 +28,15 @@ export interface UploadOptions {
  * interrupted.
  */
 const RESUMABLE_BYTES = 4_000_000
+/**
+ * Size of one request of a resumable upload, because tunnels and proxies reject large requests,
+ * often from 100 MB on. With a multiple of 4 MiB, the file gets the same CID as from `put`.
+ */
+const PART_BYTES = 32 * 1024 * 1024
+/** A file can't have many more parts than this, so those of a huge file are larger. */
+const PARTS_MAX = 10_000
+const TUS = { 'tus-resumable': '1.0.0' }
+const TUS_BODY = { ...TUS, 'content-type': 'application/offset+octet-stream' }
 
 /**
  * Uploads a file to `path`, using a resumable upload if the file is large.
@@ -94,8 +103,12 @@ export function abandonUploads(paths: ReadonlySet<string>, user: string): void {
     const [sender, path] = key.split('\n')
     if (sender !== user || !paths.has(path!)) continue
     addresses.delete(key)
-    request(address, { method: 'DELETE', headers: { 'tus-resumable': '1.0.0' } }).catch(() => {})
+    void cancel(address)
   }
+}
+
+async function cancel(address: string): Promise<void> {
+  await request(address, { method: 'DELETE', headers: TUS }).catch(() => {})
 }
 
 async function uploadResumable(file: File, path: string, options: UploadOptions): Promise<boolean> {
@@ -108,46 +121,77 @@ async function uploadResumable(file: File, path: string, options: UploadOptions)
   const key = [user, path, file.size, file.lastModified, version].join('\n')
   const known = addresses.get(key)
   const state = known === undefined ? undefined : await stateOf(known, signal)
-  const { address, offset } = state ?? { address: await begin(file, path, options), offset: 0 }
-  addresses.set(key, address)
-  onProgress(offset)
-  const headers = {
-    ...senderOf(options),
-    'tus-resumable': '1.0.0',
-    'content-type': 'application/offset+octet-stream',
-    'upload-offset': `${offset}`,
+  let address: string
+  let send: (sending: Sending) => Promise<XMLHttpRequest>
+  // Send the file with the request that creates the upload, which is much cheaper for the node. Don't
+  // try that twice, because a browser that is still sending may not surface the node's rejection.
+  if (known === undefined && file.size <= PART_BYTES) {
+    const id = randomId()
+    const headers = { ...TUS_BODY, ...creationHeaders(file, path, options, { dpsUploadId: id }) }
+    address = `/v1/uploads/${id}`
+    send = (sending) =>
+      sendBody('POST', '/v1/uploads', file, headers, sending).catch((error) => {
+        if (error instanceof ApiError && error.isBusy) addresses.delete(key)
+        throw error
+      })
+  } else {
+    address = state?.address ?? (await begin(file, path, options))
+    send = (sending) => sendParts(file, address, state?.offset ?? 0, { ...options, ...sending })
   }
-  const isKnown = await uploadOrCopyExisting(file, path, options, (sending) =>
-    sendBody('PATCH', address, file.slice(offset), headers, {
-      signal: sending.signal,
-      onProgress: (sentBytes) => sending.onProgress(offset + sentBytes),
-    }),
-  )
-  if (isKnown) await request(address, { method: 'DELETE', headers: { 'tus-resumable': '1.0.0' } })
+  addresses.set(key, address)
+  onProgress(state?.offset ?? 0)
+  const isKnown = await uploadOrCopyExisting(file, path, options, async (sending) => {
+    const last = await send(sending)
+    if (!last.getResponseHeader('content-location'))
+      throw new ApiError('aborted', 'The upload is incomplete.')
+  })
+  if (isKnown) await cancel(address)
   addresses.delete(key)
   return isKnown
 }
 
+/** Sends the rest of a file from `offset` on, one part at a time. Returns the last request. */
+async function sendParts(
+  file: File,
+  address: string,
+  offset: number,
+  options: UploadOptions,
+): Promise<XMLHttpRequest> {
+  const partBytes = PART_BYTES * Math.ceil(file.size / (PART_BYTES * PARTS_MAX))
+  for (let at = offset; ; ) {
+    const end = at - (at % partBytes) + partBytes
+    const headers = { ...TUS_BODY, ...senderOf(options), 'upload-offset': `${at}` }
+    const sent = await sendBody('PATCH', address, file.slice(at, end), headers, {
+      signal: options.signal,
+      onProgress: (sentBytes) => options.onProgress(at + sentBytes),
+    })
+    if (end >= file.size) return sent
+    at = end
+  }
+}
+
 /** Creates a resumable upload on the node and returns its URL. */
 async function begin(file: File, path: string, options: UploadOptions): Promise<string> {
-  const metadata = {
-    path,
-    mtimeNs: `${mtimeNsOf(file)}`,
-    version: `${options.version}`,
-  }
-  const response = await request('/v1/uploads', {
-    method: 'POST',
-    headers: {
-      ...senderOf(options),
-      'tus-resumable': '1.0.0',
-      'upload-length': `${file.size}`,
-      'upload-metadata': Object.entries(metadata)
-        .map(([name, value]) => `${name} ${base64(value)}`)
-        .join(','),
-    },
-    signal: options.signal,
-  })
+  const headers = { ...TUS, ...creationHeaders(file, path, options) }
+  const response = await request('/v1/uploads', { method: 'POST', headers, signal: options.signal })
   return response.headers.get('location')!
+}
+
+function creationHeaders(file: File, path: string, options: UploadOptions, more = {}) {
+  const metadata = { path, mtimeNs: `${mtimeNsOf(file)}`, version: `${options.version}`, ...more }
+  return {
+    ...senderOf(options),
+    'upload-length': `${file.size}`,
+    'upload-metadata': Object.entries(metadata)
+      .map(([name, value]) => `${name} ${base64(value)}`)
+      .join(','),
+  }
+}
+
+/** Stands in for `crypto.randomUUID`, which is unavailable without TLS. */
+function randomId(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(16))
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
 }
 
 function base64(text: string): string {
@@ -160,8 +204,7 @@ function base64(text: string): string {
  */
 async function stateOf(address: string, signal: AbortSignal) {
   try {
-    const headers = { 'tus-resumable': '1.0.0' }
-    const response = await request(address, { method: 'HEAD', headers, signal })
+    const response = await request(address, { method: 'HEAD', headers: TUS, signal })
     if (response.headers.has('content-location')) return undefined
     return { address, offset: Number(response.headers.get('upload-offset')) }
   } catch (error) {
@@ -202,6 +245,7 @@ const addresses = {
  * Sends a request body and reports its progress. Uses XMLHttpRequest because `fetch` doesn't report
  * upload progress.
  *
+ * @returns the finished request, for its response headers
  * @throws ApiError
  */
 export function sendBody(
@@ -209,8 +253,8 @@ export function sendBody(
   url: string,
   body: Blob,
   headers: Record<string, string>,
-  { signal, onProgress }: Pick<UploadOptions, 'signal' | 'onProgress'>,
-): Promise<void> {
+  { signal, onProgress }: Sending,
+): Promise<XMLHttpRequest> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) return reject(signal.reason)
     const sending = new XMLHttpRequest()
@@ -219,12 +263,10 @@ export function sendBody(
     sending.upload.onprogress = ({ loaded }) => onProgress(loaded)
     sending.onerror = () => reject(ApiError.connectionLost())
     sending.onload = () => {
-      const isUnfinished = method === 'PATCH' && !sending.getResponseHeader('content-location')
-      const error =
-        failureOf(sending) ??
-        (isUnfinished ? new ApiError('aborted', 'The upload is incomplete.') : undefined)
-      if (error === undefined) resolve()
-      else reject(error)
+      const error = failureOf(sending)
+      const isBusy = meansBusy(sending.status, sending.getResponseHeader('retry-after'))
+      if (error === undefined) resolve(sending)
+      else reject(Object.assign(error, { isBusy }))
     }
     const abort = () => {
       sending.abort()

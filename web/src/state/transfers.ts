@@ -7,9 +7,9 @@
  * the upload becomes `incomplete` and reports what is missing and why.
  *
  * Every start or resume first prepares the upload by working out which items still need to be sent.
- * Folders are sent first, because files need their parents. Files that failed before are sent last,
- * so that they can't block the others. `Destination.runningMax` limits the number of concurrent
- * requests across all uploads.
+ * Folders are sent first and concurrently, and a file waits only for its own folder. Files that
+ * failed before are sent last, so that they can't block the others. One {@link UploadWindow} limits
+ * the concurrent requests of all uploads.
  *
  * After a temporary error, such as a lost connection, the upload retries automatically, but only if
  * the destination is idempotent. Guest links are not, because a retry could store a file twice.
@@ -42,6 +42,7 @@ import {
   type Upload,
   type UploadItem,
 } from './uploads/upload'
+import { UploadWindow } from './uploads/window'
 
 /** One row in the transfer panel: a file, a folder, or several files that were added together. */
 export interface Transfer extends Progress {
@@ -119,7 +120,7 @@ export const transfers = new Store<Transfers>({ list: [], bytesPerSecond: 0 })
 const works = new Map<number, Work>()
 let destination: Destination
 let lastId = 0
-let running = 0
+const inFlight = new UploadWindow()
 let isPublishing = false
 const speeds: { at: number; bytes: number }[] = []
 
@@ -244,6 +245,7 @@ export function dropAll(): void {
 }
 
 function add(upload: Upload, entry: JournalEntry, { isFromEarlier }: { isFromEarlier: boolean }) {
+  if (![...works.values()].some(isUnderWay)) inFlight.restore()
   const id = ++lastId
   works.set(id, {
     id,
@@ -301,13 +303,22 @@ function next(): void {
     if (work.state !== 'running') continue
     if (work.phase === 'unprepared' && work.running.size === 0) void prepare(work)
     if (work.phase !== 'sending') continue
-    // Wait for a folder to be created before sending the files that may belong in it.
-    const isCreatingFolder = () => [...work.running.keys()].some(({ kind }) => kind === 'folder')
-    while (running < destination.runningMax && work.waiting.length > 0 && !isCreatingFolder()) {
+    while (inFlight.hasRoom(destination.window) && isNextReady(work)) {
       void send(work, work.waiting.pop()!)
     }
     if (work.waiting.length === 0 && work.running.size === 0) finish(work)
   }
+}
+
+/**
+ * Returns whether there is a next item, and its folder isn't still being created. A folder never
+ * waits, because it creates its missing parents.
+ */
+function isNextReady({ waiting, running }: Work): boolean {
+  const item = waiting.at(-1)
+  if (item?.kind !== 'file') return item !== undefined
+  const parent = item.path.replace(/\/?[^/]*$/, '')
+  return ![...running.keys()].some(({ kind, path }) => kind === 'folder' && path === parent)
 }
 
 /** Works out which items still need uploading, and queues those that the page can read. */
@@ -346,7 +357,7 @@ async function recheck(work: Work): Promise<void> {
 async function send(work: Work, item: UploadItem): Promise<void> {
   const controller = new AbortController()
   work.running.set(item, controller)
-  running++
+  const leave = inFlight.enter(item.sizeBytes)
   delete item.problem
   let isContinued = false
   try {
@@ -371,24 +382,32 @@ async function send(work: Work, item: UploadItem): Promise<void> {
     if (!controller.signal.aborted) await handleFailure(work, item, apiErrorOf(error))
   } finally {
     work.running.delete(item)
-    running--
+    leave()
     publishSoon()
     next()
   }
 }
 
 async function handleFailure(work: Work, item: UploadItem, error: ApiError): Promise<void> {
-  // Browsers report an unreadable file as a network error, so check the file first.
-  if (item.file !== undefined && !(await isReadable(item.file))) {
+  if (error.isBusy && inFlight.shrink()) {
+    // A folder must stay ahead of all files, and a file behind all folders.
+    const files = work.waiting.filter(({ kind }) => kind === 'file').length
+    work.waiting.splice(files, 0, item)
+  } else if (item.file !== undefined && !(await isReadable(item.file))) {
+    // Browsers report an unreadable file as a network error.
     delete item.file
     item.problem = UNREADABLE
     work.canReopen = work.upload.handles.length > 0
   } else if (error.code === 'already_exists' && item.kind === 'file' && destination.isIdempotent) {
     work.conflicts.add(item)
   } else {
-    if (!TEMPORARY.has(error.code)) item.problem = destination.explain(error)
+    if (!isTemporary(error)) item.problem = destination.explain(error)
     if (STOPPING.has(error.code)) stop(work, error)
   }
+}
+
+function isTemporary({ code, isBusy }: ApiError): boolean {
+  return isBusy || TEMPORARY.has(code)
 }
 
 function isReadable(file: File): Promise<boolean> {
@@ -401,7 +420,7 @@ function isReadable(file: File): Promise<boolean> {
 
 function stop(work: Work, error: ApiError): void {
   if (work.state !== 'running') return
-  if (destination.isIdempotent && TEMPORARY.has(error.code)) {
+  if (destination.isIdempotent && isTemporary(error)) {
     halt(work, 'offline')
     setTimeout(() => work.state === 'offline' && resume(work), RETRY_MS)
   } else {

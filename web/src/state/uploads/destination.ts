@@ -1,28 +1,22 @@
 /** Upload destinations: either the logged-in user's drive or an upload-only guest link. */
 import { joinPath, listFolder, makeFolder, parentOf } from '../../api/drive'
-import { ApiError } from '../../api/rpc'
+import type { Sending } from '../../api/known'
+import { ApiError, isMultiplexed } from '../../api/rpc'
 import { addSharedFile, readShare } from '../../api/share'
-import {
-  abandonUploads,
-  currentEntry,
-  hasSameContent,
-  type UploadOptions,
-  uploadFile,
-} from '../../api/upload'
+import { abandonUploads, currentEntry, hasSameContent, uploadFile } from '../../api/upload'
 import { sentenceOf } from '../actions'
 import { confirmPerson } from '../login'
 import { Store } from '../store'
 import { groupBy, type UploadItem } from './upload'
-
-type Sending = Pick<UploadOptions, 'signal' | 'onProgress'>
+import { FEW_CONNECTIONS, MULTIPLEXED, ONE_AT_A_TIME, type WindowSize } from './window'
 
 export interface Destination {
   /**
    * Identifies the user or link, to keep their uploads separate from others in the same browser.
    */
   readonly sender: string
-  /** Maximum number of items to upload concurrently. */
-  readonly runningMax: number
+  /** How much may be uploaded concurrently. It is known after {@link prepare}. */
+  readonly window: WindowSize
   /** Whether sending an item twice is harmless, so that uploads can be retried automatically. */
   readonly isIdempotent: boolean
   /**
@@ -51,6 +45,8 @@ export interface Destination {
   explain(error: ApiError): string
 }
 
+/** Maximum number of concurrent listings. Each one reserves several megabytes on the node. */
+const LISTINGS_MAX = 4
 const VERSION_MISMATCH = new Set(['already_exists', 'aborted', 'not_found'])
 const NO_FOLDER = new Set(['not_found', 'failed_precondition', 'permission_denied'])
 
@@ -64,12 +60,17 @@ function targetOf(folder: string, { path, newPath = path }: UploadItem): string 
  * @param user the user's name, or an empty string for the node's owner
  */
 export function driveOf(user: string): Destination {
+  let window = FEW_CONNECTIONS
   return {
     sender: `user ${user}`,
-    // Browsers allow six connections per host, and thumbnails and listings need some of them.
-    runningMax: 3,
+    get window() {
+      return window
+    },
     isIdempotent: true,
-    prepare: confirmPerson,
+    async prepare() {
+      await confirmPerson()
+      if (isMultiplexed()) window = MULTIPLEXED
+    },
     async send(folder, item, sending) {
       const { file, replacedVersion: version = 0 } = item
       const path = targetOf(folder, item)
@@ -90,7 +91,8 @@ export function driveOf(user: string): Destination {
     },
     async findRemaining(folder, items) {
       const remaining: UploadItem[] = []
-      for (const [parent, wanted] of groupBy(items, (item) => parentOf(targetOf(folder, item)))) {
+      const unread = [...groupBy(items, (item) => parentOf(targetOf(folder, item)))]
+      const read = async (parent: string, wanted: UploadItem[]) => {
         const byPath = groupBy(wanted, (item) => targetOf(folder, item))
         try {
           for await (const entries of listFolder(parent)) {
@@ -99,9 +101,15 @@ export function driveOf(user: string): Destination {
             }
           }
         } catch (error) {
-          if (!(error instanceof ApiError && NO_FOLDER.has(error.code))) throw error
+          if (error instanceof ApiError && NO_FOLDER.has(error.code)) return
+          unread.length = 0
+          throw error
         }
       }
+      const readAll = async () => {
+        while (unread.length > 0) await read(...unread.pop()!)
+      }
+      await Promise.all(Array.from({ length: Math.min(window.requests, LISTINGS_MAX) }, readAll))
       return remaining
     },
     abandon: (folder, items) =>
@@ -131,7 +139,7 @@ export function linkOf(link: string): Destination {
     sender: `link ${link.slice(-8)}`,
     // Upload one at a time, because the node picks an unused name and concurrent uploads could get
     // the same one.
-    runningMax: 1,
+    window: ONE_AT_A_TIME,
     isIdempotent: false,
     async prepare() {
       roomBytes = (await readShare(link, '')).room?.bytes ?? Number.POSITIVE_INFINITY
