@@ -1,9 +1,10 @@
 // @module-tag full
-import { randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, HOUR_MS } from '../../src/base/index.js'
 import { fileChunks, formatCid } from '../../src/content/index.js'
 import { IDLE_TIMEOUT_MS, InterruptibleBody } from '../../src/drive/namespace/interruptible-body.js'
+import { ResumableUploads } from '../../src/drive/namespace/resumable-uploads.js'
 import { holdersOf } from '../../src/metadata/index.js'
 import { collect } from '../support/files.js'
 import { MemoryChunkStore } from '../support/memory-chunk-store.js'
@@ -103,6 +104,17 @@ test.each([
   expect(await it.namespace.stat('/x')).toMatchObject({ policy })
 })
 
+test.each([1, 5 * MIB])(
+  'a first request that is cut off after %i bytes leaves nothing if nobody knows its ID',
+  async (at) => {
+    const { uploads, namespace } = await (await NamespaceWorld.create()).start()
+    const cut = uploads.createWith({ path: '/x', sizeBytes: 6 * MIB }, sent(randomBytes(at), lost))
+    await expect(cut).rejects.toBe(lost)
+    for (const path of ['/x', '/.s3-uploads'])
+      await expect(namespace.stat(path)).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  },
+)
+
 test('a first request that hangs is taken over by the next one', async () => {
   const { uploads } = await (await NamespaceWorld.create()).start()
   let first: Promise<unknown> | undefined
@@ -136,14 +148,35 @@ test('a first request that is repeated after a lost response is not a conflict',
   expect(await namespace.stat('/x')).toMatchObject({ version: put!.version })
 })
 
-test('a file that is sent in requests of 32 MiB has the same file_id as a put', async () => {
-  const it = await (await NamespaceWorld.create()).start()
-  const bytes = randomBytes(65 * MIB)
+test.each([32 * MIB + 1, 65 * MIB])(
+  'a file of %i bytes that is sent in requests of 32 MiB has the same file_id as a put',
+  async (sizeBytes) => {
+    const it = await (await NamespaceWorld.create()).start()
+    const bytes = randomBytes(sizeBytes)
+    const { id } = await it.uploads.create({ path: '/a', sizeBytes })
+    for (let at = 0; at < sizeBytes; at += 32 * MIB)
+      await it.uploads.append(id, at, sent(bytes.subarray(at, at + 32 * MIB)))
+    await it.placementSync.settled()
+    await collected(it)
+    expect((await contentOf(it, '/a')).equals(bytes)).toBe(true)
+    const { cid } = await it.namespace.stat('/a')
+    expect(`${cid}`).toBe(`${(await it.namespace.putFile(sent(bytes), '/b')).cid}`)
+  },
+)
+
+test('a running hash is not used after another process has added a part', async () => {
+  const world = await NamespaceWorld.create()
+  const it = await world.start()
+  const other = new ResumableUploads({ metadata: world.metadata, namespace: it.namespace })
+  const bytes = randomBytes(40 * MIB)
   const { id } = await it.uploads.create({ path: '/a', sizeBytes: bytes.length })
-  for (let at = 0; at < bytes.length; at += 32 * MIB)
-    await it.uploads.append(id, at, sent(bytes.subarray(at, at + 32 * MIB)))
-  const { cid } = await it.namespace.stat('/a')
-  expect(`${cid}`).toBe(`${(await it.namespace.putFile(sent(bytes), '/b')).cid}`)
+  await it.uploads.append(id, 0, sent(bytes.subarray(0, 4 * MIB)))
+  await other.append(id, 4 * MIB, sent(bytes.subarray(4 * MIB, 8 * MIB)))
+  await it.uploads.append(id, 8 * MIB, sent(bytes.subarray(8 * MIB)))
+  expect((await contentOf(it, '/a')).equals(bytes)).toBe(true)
+  const { sha256 } = await it.namespace.stat('/a')
+  const right = createHash('sha256').update(bytes).digest('hex')
+  expect(sha256 ? Buffer.from(sha256).toString('hex') : right).toBe(right)
 })
 
 test('an interrupted upload resumes where it left off, even after a restart', async () => {

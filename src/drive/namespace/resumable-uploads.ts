@@ -213,6 +213,8 @@ export class ResumableUploads {
       const divert = async (cid: CID): Promise<Diversion | undefined> => {
         sent = cid
         if (isWhole()) return undefined
+        // The sender will never learn the ID, so a part folder would only block its quota.
+        if (body.failure !== undefined && init.id === undefined) throw body.failure.error
         await begin(lasting)
         const path = folderOf(`${hashedId(id)}/${partName(0)}`)
         return { path, options: { policy: partPolicy, version: 0 }, caller: unscoped(call).caller }
