@@ -52,7 +52,13 @@ export async function browserOn(prefix: readonly string[]): Promise<Browser> {
 /** A page with its own cookies, which fails the test for every error that the app causes. */
 export async function openPage(
   url: string,
-  options: { width?: number; height?: number; isPhone?: boolean; browser?: Browser } = {},
+  options: {
+    width?: number
+    height?: number
+    isPhone?: boolean
+    browser?: Browser
+    ignoreHTTPSErrors?: boolean
+  } = {},
 ) {
   if (options.browser === undefined)
     browser ??= chromium.launch({ executablePath: CHROMIUM, args: ARGS })
@@ -61,6 +67,7 @@ export async function openPage(
   const phone = isPhone && { hasTouch: true, isMobile: true, timezoneId: 'Pacific/Auckland' }
   const context = await (options.browser ?? (await browser!)).newContext({
     viewport: { width, height },
+    ignoreHTTPSErrors: options.ignoreHTTPSErrors ?? false,
     ...phone,
   })
   cleanUp(() => context.close())

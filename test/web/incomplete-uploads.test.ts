@@ -313,7 +313,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     const status = async () =>
       (await page.request.head(address, { headers: { origin: node.api } })).status()
     await page
-      .getByRole('img', { name: /^[2-9] %$/ })
+      .getByRole('img', { name: /^([2-9]|\d\d) %$/ })
       .first()
       .waitFor()
     await button(page, 'Pause all').click()
