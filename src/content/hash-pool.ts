@@ -2,7 +2,7 @@
  * Computes sha2-256 hashes on worker threads. One core hashes 1.7 GB/s, so hashing would otherwise
  * saturate the main thread. The workers read their input in place from shared memory.
  */
-import { createHash } from 'node:crypto'
+import { createHash, subtle } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
 import { type AbortOptions, copyOf, DpsError, isMemoryTight, raceSignal } from '../base/index.js'
 import { type Digest, sha256 } from './cid.js'
@@ -11,6 +11,10 @@ import { HASH_WORKER_SOURCE, type HashAlgorithm, type HashJob } from './hash-wor
 // Inputs below this size are hashed on the calling thread, because hashing them (20 µs) costs about
 // as much as a round trip to a worker.
 const INLINE_BYTES_MAX = 32 * 1024
+
+// Inputs that are not in shared memory have to be copied for another thread, so they are hashed on
+// the calling thread up to a larger size.
+const INLINE_UNSHARED_BYTES_MAX = 128 * 1024
 
 // Maximum number of jobs per message. A worker returns the results of a message together, so larger
 // batches would tie up their slabs for longer.
@@ -53,15 +57,17 @@ export class HashPool {
 
   /**
    * Returns the sha2-256 of `bytes`. Inputs of 32 KiB or more that are backed by a
-   * SharedArrayBuffer are hashed by a worker, and all others on the calling thread. The bytes must
-   * not be modified until the promise settles, nor shortly after an abort, because aborting doesn't
-   * stop the worker from reading them.
+   * SharedArrayBuffer are hashed by a worker, and other inputs of 128 KiB or more in Node's thread
+   * pool. The bytes must not be modified until the promise settles, nor shortly after an abort,
+   * because aborting doesn't stop the worker from reading them.
    */
   digest(bytes: Uint8Array, options: AbortOptions = {}): Promise<Digest> {
     const { signal } = options
     if (signal?.aborted) return Promise.reject(signal.reason)
     if (this.#closed) return Promise.reject(closed())
-    if (bytes.length < INLINE_BYTES_MAX || !isShared(bytes)) return Promise.resolve(sha256(bytes))
+    const inlineBytesMax = isShared(bytes) ? INLINE_BYTES_MAX : INLINE_UNSHARED_BYTES_MAX
+    if (bytes.length < inlineBytesMax) return Promise.resolve(sha256(bytes))
+    if (!isShared(bytes)) return raceSignal(inThreadPool(bytes), signal)
     const done = new Promise<Digest | undefined>((resolve, reject) => {
       this.#waiting.push({ job: { op: 'digest', bytes }, cost: bytes.length, resolve, reject })
     }) as Promise<Digest>
@@ -325,6 +331,14 @@ class PooledStream implements StreamHash {
  */
 function movedBy(job: HashJob): ArrayBuffer[] {
   return job.op === 'update' && job.bytes.buffer instanceof ArrayBuffer ? [job.bytes.buffer] : []
+}
+
+/**
+ * Hashes bytes that a worker can't read in place. Web Crypto makes its copy outside V8's heap, so
+ * the copy causes no garbage collection, and no worker has to start for a single photo.
+ */
+async function inThreadPool(bytes: Uint8Array): Promise<Digest> {
+  return new Uint8Array(await subtle.digest('SHA-256', bytes))
 }
 
 function isShared(bytes: Uint8Array): boolean {

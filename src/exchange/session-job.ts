@@ -18,6 +18,11 @@ export interface ChunkRef {
    */
   holders?: readonly string[]
   /**
+   * True if the caller can reconstruct the chunk. The fetch then fails as soon as all `holders`
+   * have reported it missing or corrupt, instead of searching for other providers.
+   */
+  onlyHolders?: boolean
+  /**
    * The offer to add the chunk to if it comes from a peer outside the cluster. Setting this also
    * allows referrals to other fetchers.
    */
@@ -71,6 +76,7 @@ export interface JobInit {
   into: Uint8Array | undefined
   offer: Offer | undefined
   hasFallback: boolean
+  onlyHolders: boolean
   startedMs: number
   /** The request id and trace id of the operation that needs the chunk. */
   ids: RequestIds
@@ -92,6 +98,7 @@ export class Job {
   readonly into: Uint8Array | undefined
   readonly offer: Offer | undefined
   readonly hasFallback: boolean
+  readonly onlyHolders: boolean
   readonly startedMs: number
   readonly ids: RequestIds
   readonly settle: JobInit['settle']
@@ -126,6 +133,7 @@ export class Job {
     this.into = init.into
     this.offer = init.offer
     this.hasFallback = init.hasFallback
+    this.onlyHolders = init.onlyHolders
     this.startedMs = init.startedMs
     this.ids = init.ids
     this.settle = init.settle

@@ -173,6 +173,7 @@ const SLOWER_FACTOR = 2
  * - NOT_FOUND if no provider that has the chunk was found in time;
  * - UNAVAILABLE if providers are known but sent nothing;
  * - DATA_LOSS with the reason SOURCE_CHANGED if a temporary publisher's file has changed;
+ * - the last holder's NOT_FOUND or DATA_LOSS if `onlyHolders` is set;
  * - the error returned by `whyUnreadable`;
  * - `signal.reason` when aborted.
  *
@@ -238,7 +239,7 @@ export class FetchSession {
   /**
    * Fetches a chunk and returns its verified bytes. If `into` is given, the bytes are written to
    * the start of it and the result is a view of it. `into` must not be reused until the promise
-   * settles. If it is shared memory, the hash is computed on a worker thread.
+   * settles.
    *
    * @throws INVALID_ARGUMENT if `into` is too small, CANCELLED after {@link close}, and the errors
    *   listed on the class
@@ -268,6 +269,7 @@ export class FetchSession {
         into,
         offer: ref.offer,
         hasFallback: ref.hasFallback ?? false,
+        onlyHolders: ref.onlyHolders ?? false,
         startedMs: performance.now(),
         ids: options.traceId === undefined ? this.#init : options,
         settle: (bytes, reason) => {
@@ -609,6 +611,7 @@ export class FetchSession {
           job.missingAt.add(peer)
           job.refusedBy.add(peer)
           if (error.code === 'NOT_FOUND' && this.#isOffered(job, peer)) peer.isPartial = true
+          if (job.onlyHolders && isLoss(error) && !this.#mayHolderSend(job)) this.#fail(job, error)
           break
         case 'PERMISSION_DENIED':
         case 'UNAUTHENTICATED':
@@ -620,6 +623,15 @@ export class FetchSession {
           this.#peerFailed(peer, error.message)
       }
     }
+  }
+
+  /**
+   * Checks whether a known holder may still send the chunk. An unreachable one counts, because it
+   * may reconnect before the stall timeout, and the rest of the stripe may not be enough.
+   */
+  #mayHolderSend({ holders, missingAt }: Job): boolean {
+    const { reputation } = this.#components
+    return holders.some((peer) => !missingAt.has(peer) && reputation.trusted(peer.peerId))
   }
 
   #peerFailed(peer: SessionPeer, why: string): void {
@@ -828,6 +840,10 @@ export class FetchSession {
     }
     this.#search(nowMs)
   }
+}
+
+function isLoss({ code }: DpsError): boolean {
+  return code === 'NOT_FOUND' || code === 'DATA_LOSS'
 }
 
 function closed(): DpsError {

@@ -23,6 +23,11 @@ export interface BlockRef {
   /** Connected peers that are known to have the block. */
   holders?: readonly string[]
   /**
+   * True if the caller can reconstruct the block. The fetch then fails as soon as all `holders`
+   * have reported it missing or corrupt, instead of searching for other providers.
+   */
+  onlyHolders?: boolean
+  /**
    * The offer through which the block is shared with other peers if it comes from outside the
    * cluster.
    */

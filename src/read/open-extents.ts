@@ -1,7 +1,7 @@
 /**
  * Briefly caches open erasure-coded extents that contain small files. Opening one is expensive,
- * because it loads the map of up to 1,024 files and queries the members about all their chunks, and
- * the next file in a folder is usually in the same extent.
+ * because it takes three round trips and loads the map of up to 1,024 files, and the next file in a
+ * folder is usually in the same extent.
  */
 
 import { LRUCache } from 'lru-cache'

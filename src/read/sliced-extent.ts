@@ -1,9 +1,11 @@
 /**
- * Reads an erasure-coded extent: queries the holders for the chunks that they have, and
- * reconstructs the rest.
+ * Reads an erasure-coded extent: fetches the chunks that its holders have, and reconstructs the
+ * rest.
  *
  * Every slice contains the map of all slices, so the chunks can be found as long as enough holders
- * respond.
+ * respond. Opening an extent takes three round trips: who has slices, the manifest of one slice,
+ * and its header chunks. A member that has a slice is assumed to have all of its chunks, and the
+ * members are asked about individual chunks only when a fetch or a reconstruction fails.
  */
 
 import { setMaxListeners } from 'node:events'
@@ -23,6 +25,7 @@ import {
   type SliceHead,
   type StripedChunk,
   type StripeMap,
+  sliceChunks,
   sliceCount,
   stripeAt,
 } from '../content/index.js'
@@ -30,7 +33,7 @@ import type { ExtentCoding } from '../metadata/index.js'
 import { type RequestIds, requestIdsOf } from '../observability/index.js'
 import type { ChunkStore } from '../store/index.js'
 import { getIfIntact } from './fetch-run.js'
-import type { ContentSession, FilesNetwork } from './network.js'
+import type { BlockRef, ContentSession, FilesNetwork } from './network.js'
 
 /**
  * Stall timeout: if no holder sends any data for this long, the chunk is reconstructed from other
@@ -60,6 +63,16 @@ export interface SlicedExtentComponents {
   network: Pick<FilesNetwork, 'openSession' | 'membersWith'>
 }
 
+/** The connected members that have the slices of an extent. */
+interface SliceHolders {
+  /** The members that have the slice that is being opened. */
+  own: readonly string[]
+  /** The members that have each of the given slices. */
+  bySlice: readonly (readonly string[])[]
+  /** True if this node has a slice too, whose first chunks are corrupt. */
+  isLocal: boolean
+}
+
 /**
  * An open erasure-coded extent. It reads chunks from their holders, and reconstructs missing ones
  * from parity.
@@ -73,8 +86,8 @@ export class SlicedExtent {
   readonly #components: SlicedExtentComponents
   readonly #session: ContentSession
   readonly #blocks: SliceHead['blocks']
-  /** The digests of the data and parity chunks in all stripes. */
-  readonly #chunks = new Map<string, Digest>()
+  /** The data and parity chunks in all stripes, keyed by digest. */
+  readonly #chunks = new Map<string, StripedChunk>()
   /**
    * The connected members that have each chunk, keyed by digest. Chunks that no member has are
    * omitted.
@@ -87,6 +100,8 @@ export class SlicedExtent {
    * reconstruct the missing one.
    */
   #inCorruptStripes = new Set<string>()
+  /** True while `#holders` is derived from the holders of the slices. */
+  #isAssumed = false
   #finding: Promise<void> | undefined
   readonly #recent: SharedChunks
   /**
@@ -111,8 +126,10 @@ export class SlicedExtent {
     this.map = head.map
     this.encoded = head.encoded
     this.#blocks = head.blocks
-    for (const { digest } of head.map.chunks) this.#chunks.set(digestKey(digest), digest)
-    for (const digest of head.map.parity.flat()) this.#chunks.set(digestKey(digest), digest)
+    for (const at of head.map.parity.keys()) {
+      for (const shard of stripeAt(head.map, at).shards)
+        this.#chunks.set(digestKey(shard.digest), shard)
+    }
     const chunkBytes = Math.max(...head.map.chunks.map(({ sizeBytes }) => sizeBytes))
     const shareBytes = Math.floor(RECENT_BYTES_MAX / sliceCount(head.map.code))
     this.#countedBytes = Math.max(1, Math.min(chunkBytes, shareBytes))
@@ -131,18 +148,17 @@ export class SlicedExtent {
     const { store, network } = components
     const cids = slices.map((fileId) => cidOfBytes(fileId))
     const here = await store.has(cids.map(digestOf), options)
-    for (const [i, cid] of cids.entries()) {
-      const source = { recent }
-      const extent = here[i] && (await SlicedExtent.#openSlice(components, cid, source, options))
-      if (extent) return extent
+    for (const cid of cids.filter((_, i) => here[i])) {
+      const extent = await SlicedExtent.#openSlice(components, cid, { recent }, options)
+      if (extent !== undefined) return extent
     }
     // This node has no slice, or the first chunks of its slice are corrupt, so try the other
     // members.
     const members = await network.membersWith(cids, options)
     for (const [i, cid] of cids.entries()) {
-      const [from] = members[i]!
-      if (from === undefined) continue
-      const extent = await SlicedExtent.#openSlice(components, cid, { from, recent }, options)
+      if (members[i]!.length === 0) continue
+      const remote = { own: members[i]!, bySlice: members, isLocal: here.includes(true) }
+      const extent = await SlicedExtent.#openSlice(components, cid, { remote, recent }, options)
       if (extent !== undefined) return extent
     }
     return undefined
@@ -155,20 +171,25 @@ export class SlicedExtent {
   static async #openSlice(
     components: SlicedExtentComponents,
     cid: CID,
-    { recent, ...source }: { from?: string; recent: SharedChunks },
+    { recent, remote }: { remote?: SliceHolders; recent: SharedChunks },
     options: AbortOptions & RequestIds,
   ): Promise<SlicedExtent | undefined> {
     const { store, network } = components
     const session = network.openSession(cid, {
       timeoutMs: STALL_MS,
       membersOnly: true,
-      ...source,
+      ...(remote && { from: remote.own[0]! }),
       ...requestIdsOf(options),
     })
+    const load = async (block: CID, known?: { sizeBytes: number }) =>
+      (await getIfIntact(store, digestOf(block), options.signal)) ??
+      fetchHeadBlock(session, { cid: block, ...known }, remote, options)
     try {
-      const head = await readSliceHead(cid, (block) => loadFrom(store, session, block, options))
-      const extent = new SlicedExtent(components, session, head, recent)
-      await extent.#findChunks(options)
+      const extent = new SlicedExtent(components, session, await readSliceHead(cid, load), recent)
+      // Repairs pass only some of the slices, whose positions then say nothing about their chunks.
+      const hasAllSlices = remote?.bySlice.length === sliceCount(extent.map.code)
+      if (hasAllSlices && !remote.isLocal) extent.#assumeIntact(remote.bySlice)
+      else await extent.#findChunks(options)
       return extent
     } catch {
       session.close()
@@ -194,7 +215,8 @@ export class SlicedExtent {
    * Returns the digest keys of the chunks that no connected member has, and that can't be
    * reconstructed because too few shards of their stripe remain.
    */
-  lostChunks(): Set<string> {
+  async lostChunks(options: AbortOptions & RequestIds = {}): Promise<Set<string>> {
+    if (this.#isAssumed) await raceSignal(this.#findChunks(options), options.signal)
     const lost = this.map.parity.flatMap((_, at) => {
       const { shards, dataShards } = stripeAt(this.map, at)
       const keys = shards.map(({ digest }) => digestKey(digest))
@@ -303,16 +325,33 @@ export class SlicedExtent {
     options: AbortOptions & RequestIds,
   ): Promise<Uint8Array | undefined> {
     const { signal } = options
-    const holders = this.#holders.get(digestKey(digest))
+    const key = digestKey(digest)
+    const holders = this.#holders.get(key)
     if (holders === undefined) return undefined
+    const { sizeBytes } = this.#chunks.get(key)!
+    const ref = { cid: cidOf('chunk', digest), sizeBytes, holders, onlyHolders: true }
     try {
-      return await this.#session.fetch({ cid: cidOf('chunk', digest), holders }, into, options)
+      return await this.#session.fetch(ref, into, options)
     } catch {
       signal?.throwIfAborted()
       this.#closing.signal.throwIfAborted()
       await raceSignal(this.#findChunks(options), signal)
       return undefined
     }
+  }
+
+  /** Derives the holders of each chunk from the members that have each slice. */
+  #assumeIntact(bySlice: SliceHolders['bySlice']): void {
+    const holders = new Map<string, string[]>()
+    for (const [slice, members] of bySlice.entries()) {
+      if (members.length === 0) continue
+      for (const { digest } of sliceChunks(this.map, this.encoded, slice)) {
+        const key = digestKey(digest)
+        if (this.#chunks.has(key)) holders.set(key, union(holders.get(key) ?? [], members))
+      }
+    }
+    this.#setHolders(holders, new Set([...this.#chunks.keys()].filter((key) => !holders.has(key))))
+    this.#isAssumed = true
   }
 
   /** Asks the members which of the extent's chunks they have. Concurrent calls share one query. */
@@ -326,7 +365,7 @@ export class SlicedExtent {
   async #askMembers(ids: RequestIds): Promise<void> {
     const { signal } = this.#closing
     const chunks = [...this.#chunks]
-    const cids = chunks.map(([, digest]) => cidOf('chunk', digest))
+    const cids = chunks.map(([, { digest }]) => cidOf('chunk', digest))
     const { network, store } = this.#components
     const [members, here] = await Promise.all([
       network.membersWith(cids, { ...requestIdsOf(ids), signal }),
@@ -338,6 +377,11 @@ export class SlicedExtent {
       if (members[i]!.length > 0) holders.set(key, members[i]!)
       else if (!here[i]) missing.add(key)
     }
+    this.#setHolders(holders, missing)
+    this.#isAssumed = false
+  }
+
+  #setHolders(holders: Map<string, string[]>, missing: Set<string>): void {
     const stripes = this.map.parity.map((_, at) => {
       const { shards, dataShards } = stripeAt(this.map, at)
       return shards.slice(0, dataShards).map(({ digest }) => digestKey(digest))
@@ -350,12 +394,25 @@ export class SlicedExtent {
   }
 }
 
-async function loadFrom(
-  store: Pick<ChunkStore, 'get'>,
+/**
+ * Fetches a manifest or header chunk of a slice. If the slice's own holders have lost it, the
+ * holders of the other slices are asked, because two of the three header chunks are in every slice.
+ */
+async function fetchHeadBlock(
   session: ContentSession,
-  cid: CID,
+  ref: BlockRef,
+  remote: SliceHolders | undefined,
   options: AbortOptions & RequestIds,
 ): Promise<Uint8Array> {
-  const here = await getIfIntact(store, digestOf(cid), options.signal)
-  return here ?? (await session.fetch({ cid }, undefined, options))
+  if (remote === undefined) return session.fetch(ref, undefined, options)
+  const from = (holders: readonly string[]) =>
+    session.fetch({ ...ref, holders, onlyHolders: true }, undefined, options)
+  return from(remote.own).catch((error) => {
+    if (!['NOT_FOUND', 'DATA_LOSS'].includes(toDpsError(error).code)) throw error
+    return from(union(...remote.bySlice))
+  })
+}
+
+function union(...lists: readonly (readonly string[])[]): string[] {
+  return [...new Set(lists.flat())]
 }

@@ -195,8 +195,8 @@ export class CombinedReader {
         this.#options,
       )
       const keys = new Set(extent?.map.chunks.map(({ digest }) => digestKey(digest)))
-      for (const key of extent?.lostChunks() ?? []) keys.delete(key)
-      extent?.close()
+      const lost = await extent?.lostChunks(this.#options).finally(() => extent.close())
+      for (const key of lost ?? []) keys.delete(key)
       return keys
     }
     const key = contentKey(coding.slices[0]!)

@@ -162,6 +162,29 @@ test('session: a chunk is requested from its known holder, and from others only 
   expect(provider.store.reads).toBe(1)
 })
 
+test('session: a chunk that can be reconstructed fails as soon as its holders are missing it', async () => {
+  const { client, peers } = await swarm(3)
+  const [provider, empty, holder] = peers
+  const chunks = chunksOf(2, 64 * KIB)
+  provider!.store.addAll(chunks)
+  holder!.store.addAll(chunks.slice(1))
+  const from = session(client, [provider!.peerId], NO_HEDGING)
+  const only = { holders: [empty!.peerId, holder!.peerId], onlyHolders: true }
+  expect((await failure(from.fetch({ cid: chunks[0]!.cid, ...only }))).code).toBe('NOT_FOUND')
+  await from.fetch({ cid: chunks[1]!.cid, ...only })
+  expect(provider!.store.reads).toBe(0)
+})
+
+test('session: a chunk that can be reconstructed still waits for a holder that is unreachable', async () => {
+  const [node, broken, other] = await bareNodes(3)
+  await evilPeer(broken!, ({ stream }) => stream.abort(new Error('no')))
+  const empty = await serve(other!)
+  const [chunk] = chunksOf(1, 64 * KIB)
+  const from = session(clientOf(node!), [empty.peerId], { stallTimeoutMs: 3_000 })
+  const ref = { cid: chunk!.cid, holders: [broken!.peerId], onlyHolders: true }
+  expect((await failure(from.fetch(ref))).code).toBe('UNAVAILABLE')
+})
+
 test('session: providers of a single chunk are looked up only if no provider of the root has it', async () => {
   const { client, peers } = await swarm(2)
   const [holder, elsewhere] = peers

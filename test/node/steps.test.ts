@@ -4,9 +4,11 @@
  * docs/internals/writing-and-reading.md has the same numbers.
  */
 
-import { randomBytes } from 'node:crypto'
+import { randomBytes, subtle } from 'node:crypto'
 import { ClassicLevel } from 'classic-level'
 import { afterEach, expect, test, vi } from 'vitest'
+import { kindOf } from '../../src/content/index.js'
+import { ChunkClient } from '../../src/exchange/index.js'
 import { PlacementSync } from '../../src/healing/index.js'
 import { MetadataMachine } from '../../src/metadata/index.js'
 import { CallClient } from '../../src/network/index.js'
@@ -138,4 +140,43 @@ test('a small put takes one round trip to the holders and one entry, and a small
     await expectSteps(get, { ...NONE, reads: 1 })
     await expectSteps(put(512 * 1024), { reads: 1, entries: 1 })
   }
+})
+
+test('a cold read of an erasure-coded photo waits for three round trips before its data', async () => {
+  const peers = await startPeers(4)
+  const { client } = peers[0]!
+  const photo = randomBytes(3_000_000)
+  await client.put(photo, '/photo.jpg', { policy: '2+1' })
+  const { holders } = await client.namespace.statPath({ path: '/photo.jpg' })
+  // Like the host of protected disks, the reader has no slice.
+  const reader = peers.find(({ node }) => !holders.join().includes(node.peerId))!
+  const traceId = 'c01d'.repeat(8)
+  const calls: string[] = []
+  const { call } = CallClient.prototype
+  const { retrieve } = ChunkClient.prototype
+  vi.spyOn(CallClient.prototype, 'call').mockImplementation(function (this: CallClient, ...args) {
+    if (args[3]?.traceId === traceId && /^(has|retrieve)/.test(args[1])) calls.push(args[1])
+    return call.apply(this, args)
+  })
+  let beforeData: string[] | undefined
+  vi.spyOn(ChunkClient.prototype, 'retrieve').mockImplementation(function (
+    this: ChunkClient,
+    ...args
+  ) {
+    if (kindOf(args[1]) === 'chunk' && args[2] > 64 * 1024) beforeData ??= [...calls]
+    return retrieve.apply(this, args)
+  })
+  const digest = vi.spyOn(subtle, 'digest')
+
+  const { url, token } = reader.node.api
+  const headers = {
+    authorization: `Bearer ${token}`,
+    traceparent: `00-${traceId}-${'1'.repeat(16)}-00`,
+  }
+  const response = await fetch(`${url}/v1/files/photo.jpg`, { headers })
+  expect(photo.equals(Buffer.from(await response.arrayBuffer()))).toBe(true)
+  // The three members are asked for slices at once. A manifest and the header chunks follow.
+  expect(beforeData).toEqual(['has', 'has', 'has', 'retrieve', 'retrieve-many'])
+  const hashedInThreads = digest.mock.calls.reduce((sum, [, bytes]) => sum + bytes.byteLength, 0)
+  expect(hashedInThreads).toBeGreaterThan(photo.length - 128 * 1024)
 })

@@ -17,6 +17,7 @@ import {
   sha256,
 } from '../../src/content/index.js'
 import { ExtentSession, type ExtentSessionComponents } from '../../src/read/extent-session.js'
+import type { BlockRef } from '../../src/read/network.js'
 import { OpenExtents } from '../../src/read/open-extents.js'
 import { SlicedExtent, sharedChunks } from '../../src/read/sliced-extent.js'
 import { encodeSlices } from '../content/slices-support.js'
@@ -40,6 +41,8 @@ class Holders {
   /** Number of requests that each holder answers too late. */
   readonly late: number[] = []
   fetches = 0
+  /** Number of calls of `membersWith`. Each of them waits for a silent member. */
+  queries = 0
 
   static async of(chunks: number, chunkBytes = 20_000): Promise<Holders> {
     const it = new Holders()
@@ -67,14 +70,15 @@ class Holders {
   get network() {
     return {
       membersWith: async (cids: readonly CID[]) => {
+        this.queries++
         const late = this.blocks.map((_, i) => (this.late[i] ?? 0) > 0)
         for (const i of this.blocks.keys()) if (late[i]) this.late[i]!--
         return cids.map((cid) => this.#with(cid).flatMap((i) => (late[i] ? [] : [`${i}`])))
       },
       openSession: () => ({
-        fetch: async ({ cid }: { cid: CID }, into?: Uint8Array) => {
+        fetch: async ({ cid, holders, onlyHolders }: BlockRef, into?: Uint8Array) => {
           this.fetches++
-          const [from] = this.#with(cid)
+          const from = this.#with(cid).find((i) => !onlyHolders || holders!.includes(`${i}`))
           if (from === undefined) throw new DpsError('NOT_FOUND', 'nobody has it')
           const bytes = this.blocks[from]!.get(digestKey(digestOf(cid)))!
           into?.set(bytes)
@@ -84,6 +88,11 @@ class Holders {
         close: () => {},
       }),
     }
+  }
+
+  /** Removes a block from one holder, which still has the rest of its slice. */
+  lose(holder: number, digest: Uint8Array): void {
+    expect(this.blocks[holder]!.delete(digestKey(digest))).toBe(true)
   }
 
   open(recent = sharedChunks()): Promise<SlicedExtent | undefined> {
@@ -123,6 +132,45 @@ test.each([[[]], [[1]], [[0, 4]]])(
     expect(holders.fetches).toBe(24)
   },
 )
+
+test.each([[[]], [[0]], [[0, 4]]])(
+  'sliced extents: the members are queried only once without the holders %j',
+  async (away: number[]) => {
+    const holders = await Holders.of(24)
+    for (const i of away) holders.away.add(i)
+    await holders.expectAll(await holders.open())
+    expect(holders.queries).toBe(1)
+  },
+)
+
+test('sliced extents: chunks that are missing from a slice are found with one more query', async () => {
+  const holders = await Holders.of(24)
+  for (const at of [0, 4, 8]) holders.lose(at / 4, holders.chunks[at]!.digest)
+  await holders.expectAll(await holders.open())
+  expect(holders.queries).toBe(2)
+})
+
+test('sliced extents: the chunks of slices without a manifest are used if they are needed', async () => {
+  const holders = await Holders.of(8)
+  for (const i of [0, 1, 2]) holders.lose(i, digestOf(cidOfBytes(holders.slices[i]!)))
+  const extent = await holders.open()
+  await holders.expectAll(extent)
+  expect(await extent!.lostChunks()).toEqual(new Set())
+})
+
+test('sliced extents: the header is readable even if every slice has lost a part of it', async () => {
+  const holders = await Holders.of(8)
+  const { encoded, map } = (await holders.open())!
+  for (const i of holders.blocks.keys()) holders.lose(i, (i % 2 ? encoded : map.manifests).digest)
+  await holders.expectAll(await holders.open())
+})
+
+test('sliced extents: chunks count as lost even if their slices seem to be there', async () => {
+  const holders = await Holders.of(4)
+  const lost = holders.chunks.slice(0, 3).map(({ digest }) => digest)
+  for (const [i, digest] of lost.entries()) holders.lose(i, digest)
+  expect(await (await holders.open())!.lostChunks()).toEqual(new Set(lost.map(digestKey)))
+})
 
 test('sliced extents: holders that disappear while the file is read', async () => {
   const holders = await Holders.of(24)

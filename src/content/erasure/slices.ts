@@ -209,21 +209,24 @@ export interface SliceHead {
 
 /**
  * Loads and decodes the first three chunks of a slice: its name, the stripe map and the packed
- * manifests.
+ * manifests. They are loaded concurrently, after the slice's manifest.
  *
+ * @param load loads a block. It is told the size of a chunk, but not that of a manifest
  * @throws DATA_LOSS if the CID doesn't refer to a slice
  */
 export async function readSliceHead(
   slice: CID,
-  load: (cid: CID) => Promise<Uint8Array>,
+  load: (cid: CID, known?: { sizeBytes: number }) => Promise<Uint8Array>,
 ): Promise<SliceHead> {
-  const head: { ref: StripedChunk; bytes: Uint8Array }[] = []
-  for await (const { digest, sizeBytes } of fileChunks(slice, load)) {
-    const bytes = await load(cidOf('chunk', digest))
-    head.push({ ref: { digest: digest.slice(), sizeBytes }, bytes })
-    if (head.length === 3) break
+  const refs: StripedChunk[] = []
+  for await (const { digest, sizeBytes } of fileChunks(slice, (cid) => load(cid))) {
+    if (refs.push({ digest: digest.slice(), sizeBytes }) === 3) break
   }
-  const [first, encoded, packed] = head
+  const [first, encoded, packed] = await Promise.all(
+    refs.map(async (ref) => {
+      return { ref, bytes: await load(cidOf('chunk', ref.digest), { sizeBytes: ref.sizeBytes }) }
+    }),
+  )
   const name = first && sliceNameOf(first.bytes)
   if (name === undefined || encoded === undefined || packed === undefined) {
     throw new DpsError('DATA_LOSS', `${formatCid(slice)} is not a slice`)

@@ -171,7 +171,7 @@ export class ReadableFiles {
       (await SlicedExtent.open(this.#components, record.coding, sharedChunks(), this.#options))
     if (record.coding && sliced === undefined) return survey
     try {
-      const inSlices = sliced?.lostChunks() ?? new Set()
+      const inSlices = (await sliced?.lostChunks(this.#options)) ?? new Set<string>()
       const source = sliced ? this.#slices(sliced, inSlices) : this.#copies()
       await forEachConcurrently(FILES_AT_ONCE, fileIds, async (fileId) => {
         const lost = await this.#walk(fileId, source)

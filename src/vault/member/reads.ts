@@ -143,7 +143,7 @@ export class VaultReads {
     const fetch: ContentSession['fetch'] = async (ref, into, options = {}) => {
       const fromPeers = async (own = options) => withPeers().fetch(ref, into, own)
       const view = await metadata.read({ stale: true }).catch(() => undefined)
-      if (view?.get(VAULTS_KEY) === undefined) return fromPeers()
+      if (ref.onlyHolders || view?.get(VAULTS_KEY) === undefined) return fromPeers()
       const content = contentOf(view, root.bytes)
       // A file that is deleted while it is open can still be read to the end. Purged files can't be
       // opened.
