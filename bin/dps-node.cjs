@@ -20,6 +20,12 @@ process.env.UV_THREADPOOL_SIZE ??= '16'
 // so a node that sent 1 GiB would otherwise collect 97 times and spend half of its CPU time doing
 // so.
 require('node:v8').setFlagsFromString('--heap-growing-percent=70')
+// `runtime-options.ts` sets this variable for a node with enough memory. NODE_OPTIONS doesn't accept
+// the flag, and it must be set before a bundle is loaded, because the code cache depends on it. Only
+// the V8 of Node.js 24 is known to have it, and an unknown flag prints an error.
+if (process.env._DPS_DEFER_GC === '1' && major === 24)
+  require('node:v8').setFlagsFromString('--external-memory-accounted-in-global-limit')
+delete process.env._DPS_DEFER_GC
 // A node triggers a garbage collection when it becomes idle after a busy period.
 require('node:v8').setFlagsFromString('--expose-gc')
 

@@ -160,6 +160,11 @@ export function isMemoryTight(): boolean {
   return budgetBytes < TIGHT_BYTES
 }
 
+/** Checks whether the budget can afford more garbage in exchange for fewer collections. */
+export function isMemoryAmple(): boolean {
+  return budgetBytes >= AMPLE_BYTES
+}
+
 /**
  * Returns the number of bytes that the given cache or buffer may use, rounded down to whole MiB.
  *

@@ -100,3 +100,22 @@ test.skipIf(process.platform === 'win32')(
     await node.stop()
   },
 )
+
+test.skipIf(process.platform === 'win32').each([
+  ['2GiB', process.versions.node.startsWith('24.')],
+  ['1GiB', false],
+])('garbage collection: with a budget of %s, deferring it is %s', async (memory, isDeferred) => {
+  const script = join(tempDir(), 'flags.cjs')
+  writeFileSync(
+    script,
+    `const v8 = require('node:v8')
+    const { setFlagsFromString } = v8
+    v8.setFlagsFromString = (flag) => (console.error('set', flag), setFlagsFromString(flag))
+    process.once('dps-node-ready', () => console.error('inherited:', process.env._DPS_DEFER_GC))`,
+  )
+  const env = { DPS_NODE_MEMORY: memory }
+  const node = await spawnNode({ env, nodeFlags: ['--require', script] })
+  await expect.poll(() => node.log).toContain('inherited: undefined')
+  expect(node.log.includes('set --external-memory-accounted-in-global-limit')).toBe(isDeferred)
+  expect(node.log).not.toMatch(/unrecognized flag|illegal value/)
+})

@@ -5,6 +5,7 @@ import {
   DpsError,
   delay,
   humanBytes,
+  isMemoryAmple,
   MEMORY_BYTES_MIN,
   memoryFor,
   needsClone,
@@ -170,7 +171,7 @@ async function runNode(context: CommandContext): Promise<number> {
 async function limitMemory(context: CommandContext): Promise<void> {
   const { memoryBytes: heapBytes } = context.settings.node
   setMemoryBudget(heapBytes)
-  const options = { semiSpaceBytes: memoryFor('semiSpace'), heapBytes }
+  const options = { semiSpaceBytes: memoryFor('semiSpace'), heapBytes, defersGc: isMemoryAmple() }
   const isApplied = await context.io.applyRuntimeOptions?.(options, context.signal)
   await keepHeapSmallIfTight()
   const { limitBytes } = cgroupMemory()

@@ -31,6 +31,13 @@ export interface RuntimeOptions {
    * if it needs more.
    */
   heapBytes: number
+  /**
+   * Whether V8 lets buffers grow in proportion to the live data before it runs a full collection.
+   * This saves CPU time during transfers, and raises their peak memory use. Only Node.js 24
+   * supports it.
+   * @default false
+   */
+  defersGc?: boolean
 }
 
 /**
@@ -47,6 +54,8 @@ export function runtimeEnvironment(
     // By default, glibc gives threads their own arenas, which `malloc_trim` doesn't shrink at the
     // top.
     MALLOC_ARENA_MAX: '1',
+    // `bin/dps-node.cjs` reads this variable and removes it.
+    ...(options.defersGc && { _DPS_DEFER_GC: '1' }),
   }
 }
 
