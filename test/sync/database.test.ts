@@ -5,6 +5,7 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
+import * as base from '../../src/base/index.js'
 import * as batches from '../../src/leveldb/write-batch.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -126,4 +127,17 @@ test('a corrupt database is replaced only after its current user has closed it',
   const database = await waiting
   expect(await database.get('old')).toBeUndefined()
   await database.close()
+})
+
+test('a process that waits for the database tries less and less often', async () => {
+  const path = tempDir()
+  const holder = await PairDatabase.open(path)
+  const timers = vi.spyOn(base, 'delay').mockResolvedValue()
+  const waiting = PairDatabase.open(path)
+  await eventually('it waits', () => timers.mock.calls.length >= 7)
+  await holder.close()
+  await (await waiting).close()
+  expect(timers.mock.calls.slice(0, 7).map(([ms]) => ms)).toEqual([
+    50, 100, 200, 400, 800, 1000, 1000,
+  ])
 })

@@ -23,7 +23,11 @@ import {
   writeJournal,
 } from './journal.js'
 
-const LOCKED_RETRY_MS = 50
+/**
+ * The delay between attempts to open a locked database doubles within this range. Each attempt reads
+ * the database's logs, and a first sync can hold the lock for hours.
+ */
+const LOCKED_RETRY_MS = { first: 50, max: 1_000 }
 const PAGE_RECORDS = 1000
 /**
  * Maximum size, in bytes, of one page of records. Pages and the write buffer are kept small,
@@ -97,11 +101,11 @@ export class PairDatabase implements RecordStore {
         return isReplaced ? await attempt() : undefined
       }
     }
-    for (;;) {
+    for (let ms = LOCKED_RETRY_MS.first; ; ms = Math.min(2 * ms, LOCKED_RETRY_MS.max)) {
       const database = await attempt()
       if (database) return database
       onWait?.()
-      await delay(LOCKED_RETRY_MS, options)
+      await delay(ms, options)
     }
   }
 
