@@ -765,7 +765,8 @@ export class ApiClient {
    * @param parts new data, which must not be modified afterwards, and references to chunks of the
    *   partial upload
    * @param options includes the fields of a log position if this is a retry. See `since` in
-   *   `PutPathRequest`
+   *   `PutPathRequest`. With `pass`, the file is part of a folder upload (see `PutBatch`), which
+   *   requires a node of version 0.5.0 or later
    * @throws FAILED_PRECONDITION if a chunk of the partial upload is unreadable, in which case retry
    *   with data only
    */
@@ -774,7 +775,7 @@ export class ApiClient {
     path: string,
     options: Omit<PutUploadOptions, 'onProgress' | 'onEvent'> &
       DraftOptions &
-      Partial<api.LogPosition> & { draft: string; sizeBytes: number },
+      Partial<api.LogPosition> & { draft: string; sizeBytes: number; pass?: string },
   ): api.Answers<PutEvent> {
     const { signal, ...parameters } = options
     const request = { path: `${pathUrl(path)}?${queryOf(parameters)}`, method: 'PUT', signal }
@@ -895,16 +896,16 @@ export class ApiClient {
     if (closings !== this.#closings) throw clientClosed()
     const connect = this.#connect
     // Queue requests beyond the socket limit, because a node closes connections when there are too
-    // many.
+    // many. The TLS options belong to the agent, because Node.js doesn't reuse the connection of a
+    // request that has its own `checkServerIdentity`.
     this.#agent ??=
       connect === undefined
-        ? new Agent({ keepAlive: true, maxSockets: 128 })
+        ? new Agent({ ...this.#tls, keepAlive: true, maxSockets: 128 })
         : Object.assign(new Agent(CARRIED_SOCKETS), {
             createConnection: () => freeParsed(connect()),
           })
     const { hostname, port } = new URL(this.url)
     return request({
-      ...this.#tls,
       ...options,
       // `URL` keeps the brackets around IPv6 addresses, so strip them.
       host: hostname.replace(/^\[|\]$/g, ''),

@@ -109,8 +109,10 @@ export class UnaryClient {
         deadline = new Deadline(leftMs)
         deadline.onExpired(() => {
           const silentMs = call.link?.heardAtMs ? uptimeMs() - call.link.heardAtMs : Infinity
-          if (silentMs < timeoutMs! + GRACE_MS) waitAtMost(timeoutMs! + GRACE_MS - silentMs)
-          else stopWaiting(new DpsError('DEADLINE_EXCEEDED', `timed out after ${timeoutMs} ms`))
+          if (silentMs < timeoutMs! + GRACE_MS) return waitAtMost(timeoutMs! + GRACE_MS - silentMs)
+          // TCP takes many minutes to give up on a dead connection, so a retry must use a new one.
+          call.link?.closeWhenIdle()
+          stopWaiting(new DpsError('DEADLINE_EXCEEDED', `timed out after ${timeoutMs} ms`))
         })
       }
       if (timeoutMs !== undefined) waitAtMost(timeoutMs + GRACE_MS)

@@ -19,6 +19,8 @@ export class RetryingNode {
   readonly #retries: Retries
   #client: ApiClient
   #position: LogPosition | undefined
+  /** Number of calls that are waiting for the node to return. */
+  #waiting = 0
   /**
    * The log position saved by {@link notePosition}. It is undefined until the connection is first
    * lost. Retried writes send this position so that they never overwrite a later change.
@@ -103,10 +105,17 @@ export class RetryingNode {
     // token.
     const isStarting =
       code === 'UNAVAILABLE' || (code === 'UNAUTHENTICATED' && !this.#context.isRemote)
-    if (!isInterruption(error) && !(isRepeated && isStarting)) throw error
+    // A call that began during the outage of others must not fail on its first attempt either.
+    const isInOutage = isRepeated || this.#waiting > 0
+    if (!isInterruption(error) && !(isInOutage && isStarting)) throw error
     this.since = this.#position
-    await this.#retries.waitBeforeRetry(error)
-    this.#client = await this.#context.reconnect()
+    this.#waiting++
+    try {
+      await this.#retries.waitBeforeRetry(error)
+      this.#client = await this.#context.reconnect()
+    } finally {
+      this.#waiting--
+    }
   }
 }
 
