@@ -138,7 +138,7 @@ export type NamespaceFiles = Pick<
   >
   sync: Pick<
     Namespace['sync'],
-    'checkFolder' | 'apply' | 'upload' | 'readFiles' | 'wasReadable' | 'chunks' | 'hash'
+    'checkFolder' | 'apply' | 'put' | 'upload' | 'readFiles' | 'wasReadable' | 'chunks' | 'hash'
   >
 }
 

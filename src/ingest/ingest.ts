@@ -11,7 +11,6 @@ import type { CID } from 'multiformats/cid'
 import { type AbortOptions, childController, copyBytes, copyOf } from '../base/index.js'
 import {
   AUTO_CHUNKING,
-  boundaryAfter,
   type Chunking,
   type Cutter,
   cutterFor,
@@ -320,8 +319,8 @@ export interface SmallTree extends Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks'
 }
 
 /**
- * Hashes a file that is in memory, and builds its manifest. With content-defined chunking, it must
- * fit into a single chunk.
+ * Splits and hashes a file that is in memory, and builds its manifest. The chunks are views of
+ * `bytes`.
  *
  * @param known the file's SHA-256, if the caller already has it
  */
@@ -336,8 +335,9 @@ export async function smallTree(
     blocks.push({ ...block, kind: 'manifest' })
   })
   const digest = known ?? (await hashes.digest(bytes))
+  const cutter = cutterFor(chunking)
   for (let at = 0; at < bytes.length; ) {
-    const end = chunking.kind === 'fixed' ? boundaryAfter(chunking, at) : bytes.length
+    const end = at + cutter.cut(bytes.subarray(at), true)
     const isWhole = at === 0 && end >= bytes.length
     const chunk = isWhole ? bytes : bytes.subarray(at, end)
     const ofChunk = isWhole ? digest : await hashes.digest(chunk)

@@ -161,6 +161,19 @@ export async function repeatIfGone<T>(attempt: () => Promise<T>): Promise<T> {
   }
 }
 
+async function isKept(
+  components: WriteComponents,
+  view: View,
+  cid: CID,
+  wanted: WantedCopies,
+): Promise<boolean> {
+  return (
+    contentOf(view, cid.bytes) !== undefined &&
+    (await isIntact(components, view, cid)) &&
+    coldParts(view, cid.bytes).every(({ fileId }) => mayStayCold(view, fileId, wanted))
+  )
+}
+
 async function isIntact(components: WriteComponents, view: View, { bytes }: CID): Promise<boolean> {
   return (
     (coldVaultOf(view, bytes) !== undefined || components.holderChoice.isIntact(view, bytes)) &&
@@ -224,6 +237,11 @@ export class Writes {
    */
   isIntact(view: View, cid: CID): Promise<boolean> {
     return isIntact(this.#components, view, cid)
+  }
+
+  /** Checks whether a put can refer to a file without its data. See {@link Write.isKept}. */
+  isKept(view: View, cid: CID, wanted: WantedCopies): Promise<boolean> {
+    return isKept(this.#components, view, cid, wanted)
   }
 
   /**
@@ -454,12 +472,7 @@ export class Write {
    * unreadable.
    */
   async isKept(cid: CID): Promise<boolean> {
-    const view = await this.#view()
-    return (
-      contentOf(view, cid.bytes) !== undefined &&
-      (await isIntact(this.#components, view, cid)) &&
-      coldParts(view, cid.bytes).every(({ fileId }) => mayStayCold(view, fileId, this.wanted))
-    )
+    return await isKept(this.#components, await this.#view(), cid, this.wanted)
   }
 
   /**

@@ -236,6 +236,17 @@ async function syncChange(draw: Draw) {
   return { kind, path, parentId, version, to, toParentId, data: draw.content(), target: 'a.txt' }
 }
 
+/** An entry of an uploaded folder. An offered CID may belong to a file in only one of the clusters. */
+function putEntry(draw: Draw) {
+  const content = draw.one([
+    { kind: 'file', data: draw.content() },
+    { kind: 'file', cid: draw.one(draw.cids) },
+    { kind: 'symlink', target: 'a.txt' },
+    { kind: 'directory', restores: draw.chance(0.5) },
+  ])
+  return { path: draw.path(), mode: 0o755, mtimeNs: 1n, ...content }
+}
+
 async function fileVersion(draw: Draw) {
   const path = draw.path()
   return { path, ...(await draw.world.entryAt(path)) }
@@ -243,7 +254,10 @@ async function fileVersion(draw: Draw) {
 
 /** By the names of their messages. Random ids and versions would never be the right ones. */
 const REQUESTS: Record<string, (draw: Draw) => Promise<Record<string, unknown>>> = {
-  ApplyChangesRequest: async (draw) => ({ pass: 'p', changes: [await syncChange(draw)] }),
+  ApplyChangesRequest: async (draw) =>
+    draw.chance(0.5)
+      ? { pass: 'p', changes: [await syncChange(draw)] }
+      : { pass: 'p', put: { entries: [putEntry(draw), putEntry(draw)] } },
   CheckFolderRequest: async (draw) => ({ path: draw.path() }),
   FileVersion: fileVersion,
   ReportDeviceRequest: async (draw) => ({

@@ -146,6 +146,7 @@ export interface NamespaceComponents {
     | 'nodes'
     | 'loader'
     | 'isIntact'
+    | 'isKept'
     | 'copiesOnline'
   >
   files: Pick<FilesService, 'open' | 'complete' | 'isPublic'>
@@ -292,10 +293,11 @@ export class Namespace {
   putParts(
     parts: AsyncIterable<UploadPart>,
     path: string,
-    options: PutOptions & RepeatedPut & UploadDraft,
+    { pass, ...options }: PutOptions & RepeatedPut & UploadDraft & { pass?: string },
     call: CallOptions = {},
   ): AsyncIterable<PutEvent> {
-    return putParts(this.#putComponents, parts, path, options, call)
+    const change = pass ? this.sync.changeOf(pass, call.caller) : undefined
+    return putParts(this.#putComponents, parts, path, { ...options, change }, call)
   }
 
   /**

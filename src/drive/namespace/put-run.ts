@@ -75,7 +75,7 @@ import type { Drafts } from './drafts.js'
 import type { Destination } from './paths.js'
 import { attributesOfPut, fileItem, ingestOf } from './put-file.js'
 import { type OwnEntry, planAttempt } from './repeated-put.js'
-import type { ExpectedVersion, PutAdded, PutEvent, PutOptions, PutSummary } from './types.js'
+import type { ExpectedVersion, PutAdded, PutEvent, PutOptions, Redundancy } from './types.js'
 
 /**
  * Maximum number of entries with undelivered events. At this limit, the folder walk waits for the
@@ -608,7 +608,7 @@ export function copiesSummary(
   writes: Pick<Writes, 'nodes'>,
   { code, copies: wanted }: WantedCopies,
   copies = 1,
-): Pick<PutSummary, 'copies' | 'copiesWanted' | 'erasureCode' | 'members'> {
+): Redundancy {
   const members = writes.nodes().filter(({ isCounted }) => isCounted).length
   if (code === undefined || members < sliceCount(code)) {
     return { copies, copiesWanted: Math.min(wanted, members), members }

@@ -136,7 +136,13 @@ export function putParts(
   components: PutComponents,
   parts: AsyncIterable<UploadPart>,
   path: string,
-  { sizeBytes, draft, party, ...options }: PutOptions & RepeatedPut & UploadDraft,
+  {
+    sizeBytes,
+    draft,
+    party,
+    change: shared,
+    ...options
+  }: PutOptions & RepeatedPut & UploadDraft & { change?: SharedChange | undefined },
   call: CallOptions,
 ): AsyncGenerator<PutEvent> {
   const { metadata, writes, uploads, clock } = components
@@ -167,12 +173,23 @@ export function putParts(
     }
     if (expected.version !== undefined) checkVersion(view, place, expected.version)
     const file = { path, place, policy, sizeBytes, draft, chunking, isOrdinary: true, onRead }
-    const init = { ...file, party, view, caller: call.caller, signal, ...requestIdsOf(call) }
+    const init = {
+      ...file,
+      change: shared,
+      party,
+      view,
+      caller: call.caller,
+      signal,
+      ...requestIdsOf(call),
+    }
     return await uploads.receive(parts, init, async (write, { file, ...stored }) => {
-      const own = unsetAttributes('file', nowNs(clock))
-      const item = fileItem({ ...file, ...stored }, place, own, { ...options, ...expected })
+      const unset = unsetAttributes('file', nowNs(clock))
+      // In a folder upload, the attributes describe the source, so a replaced file keeps its owner.
+      const own = shared ? { ...unset, ...options.attributes } : unset
+      const how = { ...options, ...expected, ...(shared && { attributes: {} }) }
+      const item = fileItem({ ...file, ...stored }, place, own, how)
       const made = await write.commit(item, file)
-      const { change, wanted } = write
+      const [change, { wanted }] = [shared?.number ?? write.change, write]
       return { ...file, ...stored, ...made, path: made.path ?? at, change, wanted }
     })
   })

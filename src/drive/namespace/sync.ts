@@ -75,14 +75,19 @@ import {
   withOwnBytes,
 } from '../../write/index.js'
 import { pathInfo } from './paths.js'
+import { BatchRun, type BatchRunComponents } from './put-batch.js'
 import { ingestOf } from './put-file.js'
 import { allowanceAt, checkQuota, type GarbageBudget } from './quotas.js'
 import { entryAt, exactFile, placeIn, planEdit, planPut } from './sync-plan.js'
 import type {
   AppliedChanges,
+  BatchEntry,
+  BatchOptions,
+  BatchOutcome,
   FileVersion,
   LogPosition,
   PathInfo,
+  Redundancy,
   SyncChange,
   SyncOutcome,
   SyncPass,
@@ -131,7 +136,7 @@ export interface SyncComponents {
    */
   clock?: WallClock
   metadata: Pick<MetadataClient, 'execute' | 'read' | 'status'>
-  writes: Pick<Writes, 'putSmall' | 'loader'>
+  writes: Pick<Writes, 'putSmall' | 'loader'> & BatchRunComponents['writes']
   files: Pick<FilesService, 'open'>
   garbageBudget: GarbageBudget
   running: RunningOperations
@@ -246,6 +251,45 @@ export class Sync {
   }
 
   /**
+   * Stores a batch of a folder upload, as part of a pass. See {@link BatchRun}.
+   *
+   * @throws the same errors as {@link apply}, and those of invalid options
+   */
+  async put(
+    entries: readonly BatchEntry[],
+    batch: BatchOptions,
+    options: SyncPass & CallOptions,
+  ): Promise<AppliedChanges<BatchOutcome> & { redundancy: Redundancy | undefined }> {
+    let run!: BatchRun
+    const applied = await this.#inPass(options, (call) => {
+      checkSize(entries.map(({ data }) => data.length))
+      run = new BatchRun(this.#components, call, batch)
+      return { outcomes: entries.map((entry) => run.put(entry)) }
+    })
+    return { ...applied, redundancy: run.redundancy }
+  }
+
+  /**
+   * Returns the change for `undo` that a caller's pass adds to. An empty name begins a new one.
+   *
+   * @throws INVALID_ARGUMENT if the name is too long
+   */
+  changeOf(pass: string, caller: Caller | undefined): SharedChange {
+    if (pass.length > PASS_CHARS_MAX) {
+      throw new DpsError(
+        'INVALID_ARGUMENT',
+        `the name of the sync pass is longer than ${PASS_CHARS_MAX} characters`,
+      )
+    }
+    // The caller is part of the key, so that nobody can add to another caller's change.
+    const { clusterId } = this.#components.metadata.status()
+    const key = JSON.stringify([clusterId, callerKey(caller), pass])
+    const change = this.#passes.get(key) ?? new SharedChange()
+    if (pass !== '') this.#passes.set(key, change)
+    return change
+  }
+
+  /**
    * Applies a change that stores one streamed file of any size, with the same semantics as
    * {@link apply}. If `parts` throws, nothing is committed, but a draft keeps the data received so
    * far.
@@ -329,25 +373,16 @@ export class Sync {
     return { cid, sha256: hash.digest() }
   }
 
-  async #inPass(
+  async #inPass<Outcome extends object>(
     { pass, seen, caller, signal: given, ...call }: SyncPass & CallOptions,
-    begin: (call: SyncCall) => { outcomes: Promise<SyncOutcome>[]; ended?: Promise<unknown> },
-  ): Promise<AppliedChanges> {
-    if (pass.length > PASS_CHARS_MAX) {
-      throw new DpsError(
-        'INVALID_ARGUMENT',
-        `the name of the sync pass is longer than ${PASS_CHARS_MAX} characters`,
-      )
-    }
+    begin: (call: SyncCall) => { outcomes: Promise<Outcome>[]; ended?: Promise<unknown> },
+  ): Promise<AppliedChanges<Outcome>> {
     const signal = this.#signalWith(given)
     const view = await this.#read(signal)
     if (!this.#isInPast(view, seen)) throw otherPast()
     const before = this.#position(view)
     const { clusterId } = before
-    // The caller is part of the key, so that nobody can add to another caller's change.
-    const key = JSON.stringify([clusterId, callerKey(caller), pass])
-    const change = this.#passes.get(key) ?? new SharedChange()
-    if (pass !== '') this.#passes.set(key, change)
+    const change = this.changeOf(pass, caller)
     const begun = begin({ view, clusterId, change, caller, signal, ...requestIdsOf(call) })
     const all = Promise.all(begun.outcomes.map((outcome) => outcome.catch(toDpsError)))
     const ended = Promise.all([all, begun.ended]).then(() => {})

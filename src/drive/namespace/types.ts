@@ -10,6 +10,7 @@ import type {
   CallerOptions,
   Detour,
   EpochPosition,
+  PosixAttributes,
   ScopeOptions,
 } from '../../metadata/index.js'
 import type { CallOptions, ContentHandle } from '../../read/index.js'
@@ -398,9 +399,35 @@ export interface SyncOutcome {
   cid?: CID
 }
 
-export interface AppliedChanges {
+/** One entry of an uploaded folder. See `PutEntry` in `protos/dps/api/v1/sync.proto`. */
+export interface BatchEntry {
+  kind: 'file' | 'directory' | 'symlink'
+  path: string
+  attributes: PosixAttributes
+  version?: number | undefined
+  ttlMs?: number | undefined
+  data: Uint8Array
+  cid?: string | undefined
+  target: string
+  restores: boolean
+}
+
+/** The options that all entries of a batch share. */
+export interface BatchOptions
+  extends Pick<PutOptions, 'policy' | 'chunkSizeBytes' | 'chunker'>,
+    RepeatedPut {
+  /** Whether the caller may read the files that it replaces. */
+  mayRead: boolean
+}
+
+export type BatchOutcome = { added: PutAdded } | { needsData: true }
+
+/** How many copies of a put's files exist, and how many should. */
+export type Redundancy = Pick<PutSummary, 'copies' | 'copiesWanted' | 'erasureCode' | 'members'>
+
+export interface AppliedChanges<Outcome = SyncOutcome> {
   /** The result or error of each change, in request order. */
-  outcomes: (SyncOutcome | DpsError)[]
+  outcomes: (Outcome | DpsError)[]
   /** A log position that includes these changes. */
   position: LogPosition
   /**

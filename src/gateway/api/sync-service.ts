@@ -3,6 +3,8 @@
 import {
   type ApplyChangesResponse,
   type Init,
+  type PutBatch,
+  type PutEntry,
   type SyncFailure,
   type SyncService,
   UPLOAD_HEARTBEAT_MS,
@@ -10,7 +12,7 @@ import {
 } from '../../api-protocol/index.js'
 import { DpsError, toDpsError, withDeadline } from '../../base/index.js'
 import { DIGEST_BYTES, formatCid } from '../../content/index.js'
-import type { AppliedChanges, SyncChange } from '../../drive/index.js'
+import type { AppliedChanges, BatchEntry, SyncChange, SyncPass } from '../../drive/index.js'
 import { mayUse, writeScopeOf } from '../access/principal.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import { UPLOAD_BYTES } from '../limits/budget.js'
@@ -22,6 +24,7 @@ import { pathEntryToWire } from './namespace-codec.js'
 import { LISTING_SIZE, MIB } from './sizes.js'
 
 const DIGESTS_PAGE = 4096
+const PERMISSION_BITS = 0o7777
 
 export interface SyncServiceComponents {
   namespace: Pick<NamespaceFiles, 'sync' | 'uploads'>
@@ -40,6 +43,34 @@ export function syncService({
   copies,
   audit: log,
 }: SyncServiceComponents): ServiceMethods<typeof SyncService> {
+  async function putBatch(
+    { entries, policy, chunkSizeBytes, chunker, since }: PutBatch,
+    pass: SyncPass,
+    call: ApiCall,
+  ): Promise<Init<ApplyChangesResponse>> {
+    const mayRead = call.principal.verbs.has('read')
+    const { allowed, merge } = checkEach(entries, (each) => entryFromWire(each, mayRead), call, log)
+    const batch = {
+      ...(policy !== '' && { policy }),
+      ...(chunkSizeBytes > 0 && { chunkSizeBytes }),
+      ...(chunker !== '' && { chunker }),
+      since,
+      mayRead,
+    }
+    const options = { ...call.options, ...pass }
+    const { outcomes, redundancy, ...rest } = await namespace.sync.put(allowed, batch, options)
+    const failureOf = failuresToWire(call)
+    // A limited user must not learn that somebody else has stored the same data.
+    const shown = merge(outcomes).map(async (outcome) => {
+      if (outcome instanceof DpsError) return { failure: await failureOf(outcome) }
+      if (!call.scope || !('added' in outcome) || outcome.added.chunks === 0) return outcome
+      return { added: { ...outcome.added, newBytes: outcome.added.sizeBytes } }
+    })
+    if (call.scope && redundancy)
+      redundancy.copies = Math.min(redundancy.copies, redundancy.copiesWanted)
+    return { ...rest, put: { ...redundancy, outcomes: await Promise.all(shown) } }
+  }
+
   return {
     checkFolder: {
       verb: 'read',
@@ -78,7 +109,11 @@ export function syncService({
       waitsForRoom: true,
       // Enough for 4 MiB of data plus the paths of 1,000 changes.
       size: { requestBytesMax: 6 * MIB, workBytes: UPLOAD_BYTES },
-      async run({ pass, seen, changes }, call) {
+      async run({ pass, seen, changes, put }, call) {
+        if (put !== undefined) {
+          if (changes.length === 0) return await putBatch(put, { pass, seen }, call)
+          throw new DpsError('INVALID_ARGUMENT', "api: changes and put can't be combined")
+        }
         const { allowed, merge } = checkEach(changes, changeFromWire, call, log)
         call.outlivesRights = allowed.some(({ kind }) => kind === 'move')
         const options = { ...call.options, pass, seen }
@@ -210,6 +245,21 @@ function checkEach<W, T extends { path: string; to?: string }>(
     return errors.map((error) => error ?? results[next++]!)
   }
   return { allowed, merge }
+}
+
+function entryFromWire(entry: PutEntry, mayRead: boolean): BatchEntry {
+  const { kind, mode, uid, gid, mtimeNs, cid, ttlMs, ...rest } = entry
+  if (kind === '') throw new DpsError('INVALID_ARGUMENT', 'the kind of entry is missing')
+  if (mode > PERMISSION_BITS)
+    throw new DpsError('INVALID_ARGUMENT', `invalid mode ${mode.toString(8)}`)
+  return {
+    ...rest,
+    kind,
+    attributes: { mode, uid, gid, mtimeNs },
+    // A match would confirm a guess about the file, so it requires the permission to read.
+    ...(cid !== '' && { cid: mayRead ? cid : '' }),
+    ...(ttlMs > 0 && { ttlMs }),
+  }
 }
 
 function changeFromWire({ kind, to, toParentId, ...change }: WireChange): SyncChange {

@@ -178,7 +178,14 @@ async function put(
         : namespace.putParts(
             partsOf(http, source),
             target,
-            { ...options, sizeBytes, draft, since: positionOf(http), party: call.limitedParty },
+            {
+              ...options,
+              sizeBytes,
+              draft,
+              since: positionOf(http),
+              party: call.limitedParty,
+              pass: query.get('pass') ?? '',
+            },
             call.options,
           ),
     (event) =>
@@ -257,7 +264,7 @@ const PUT_PARAMETERS = [
   'kept',
 ]
 /** Query parameters allowed in a resumable (draft) PUT, which may be a retry. */
-const REPEATED_PARAMETERS = [...PUT_PARAMETERS, 'clusterId', 'index', 'epoch']
+const REPEATED_PARAMETERS = [...PUT_PARAMETERS, 'clusterId', 'index', 'epoch', 'pass']
 
 function putOptions(query: URLSearchParams): PutOptions {
   const [policy, chunker, name] = ['policy', 'chunker', 'name'].map((key) => query.get(key))

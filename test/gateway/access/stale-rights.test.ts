@@ -182,6 +182,14 @@ describe('a folder that is moved away', () => {
           saved: [{ path: `${own}/in/file`, data: Buffer.from('late') }],
         }),
     ],
+    [
+      'the attributes of an uploaded folder',
+      'put',
+      async ({ client, own }) => {
+        const entries = [{ kind: 'directory' as const, path: `${own}/in`, restores: true }]
+        throw (await client.sync.applyChanges({ put: { entries } })).put!.outcomes[0]!.failure
+      },
+    ],
     ['a synced file', 'put', (ann) => sync(ann, { kind: 'file' })],
     ['a synced removal', 'remove', (ann) => sync(ann, { kind: 'remove' })],
     ['a synced move', 'rename', (ann) => sync(ann, { kind: 'move', to: `${ann.own}/in/other` })],
