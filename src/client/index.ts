@@ -11,6 +11,7 @@
 export { type ChangesOptions, type DriveChange, type DriveChanges, isPosition } from './changes.js'
 export * from './client.js'
 export { DeviceReporter, fittingReports } from './device-reporter.js'
+export { errorOfFailure } from './failures.js'
 export { keptChunks } from './kept-chunks.js'
 export { isClusterPath, isNodeUrl } from './paths.js'
 export * from './running-node.js'

@@ -51,12 +51,6 @@ export interface FolderWalkerInit {
    * @default false
    */
   needsText?: boolean
-  /**
-   * Processes one entry at a time.
-   *
-   * @default false
-   */
-  isSerial?: boolean
 }
 
 /**
@@ -84,7 +78,7 @@ export class FolderWalker {
     entries: AsyncIterable<E | LostEntry>,
     sink: FolderSink<E, T>,
   ): Promise<void> {
-    const { signal, isSerial, onFailure = () => {} } = this.#init
+    const { signal, onFailure = () => {} } = this.#init
     const ahead: Promise<T | undefined>[] = []
     const endAllBut = async (count: number) => {
       while (ahead.length > count) {
@@ -107,7 +101,7 @@ export class FolderWalker {
           const result = entry.storing ? visit() : this.#limit.run(entry.stats, visit)
           result.catch(onFailure)
           ahead.push(result)
-          await endAllBut(isSerial ? 0 : ENTRIES_AHEAD - 1)
+          await endAllBut(ENTRIES_AHEAD - 1)
         }
       }
       await endAllBut(0)

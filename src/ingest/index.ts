@@ -8,6 +8,7 @@
  * lease (see `sharing` and `drive`).
  */
 export { ConcurrencyLimit } from './concurrency-limit.js'
+export { FileLimit } from './file-limit.js'
 export { FolderWalker } from './folder-walker.js'
 export {
   afterBoth,

@@ -1,5 +1,6 @@
 /** Reads a consistent version of a local file for one upload attempt. */
 import { createHash } from 'node:crypto'
+import type { BigIntStats } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { DpsError } from '../base/index.js'
 import { localPath, readableName } from '../content/index.js'
@@ -15,15 +16,15 @@ const PIECE_BYTES = 1024 * 1024
 export async function* readConsistently(path: string): AsyncGenerator<Uint8Array> {
   const file = await open(localPath(path), 'r')
   try {
-    const before = await stampOf(file)
+    const before = await file.stat({ bigint: true })
     const hash = createHash('sha256')
     let sizeBytes = 0
-    for await (const piece of piecesOf(file, Infinity)) {
+    for await (const piece of piecesOf(file, Infinity, Number(before.size))) {
       hash.update(piece)
       sizeBytes += piece.length
       yield piece
     }
-    if ((await stampOf(file)) === before) return
+    if (stampOf(await file.stat({ bigint: true })) === stampOf(before)) return
     const again = createHash('sha256')
     for await (const piece of piecesOf(file, sizeBytes)) again.update(piece)
     if (again.digest().equals(hash.digest())) return
@@ -39,8 +40,7 @@ export async function* readConsistently(path: string): AsyncGenerator<Uint8Array
   }
 }
 
-async function stampOf(file: FileHandle): Promise<string> {
-  const { size, mtimeNs, ctimeNs } = await file.stat({ bigint: true })
+function stampOf({ size, mtimeNs, ctimeNs }: BigIntStats): string {
   return `${size} ${mtimeNs} ${ctimeNs}`
 }
 
@@ -48,9 +48,15 @@ async function stampOf(file: FileHandle): Promise<string> {
  * Yields up to `bytesMax` bytes of a file, and stops at the first read that hits the end of the
  * file.
  */
-async function* piecesOf(file: FileHandle, bytesMax: number): AsyncGenerator<Uint8Array> {
+async function* piecesOf(
+  file: FileHandle,
+  bytesMax: number,
+  expectedBytes = bytesMax,
+): AsyncGenerator<Uint8Array> {
   for (let offset = 0; offset < bytesMax; ) {
-    const piece = Buffer.allocUnsafe(Math.min(PIECE_BYTES, bytesMax - offset))
+    // A small file must not keep a large buffer alive.
+    const leftBytes = offset > expectedBytes ? PIECE_BYTES : Math.max(1, expectedBytes - offset)
+    const piece = Buffer.allocUnsafe(Math.min(PIECE_BYTES, leftBytes, bytesMax - offset))
     const { bytesRead } = await file.read(piece, 0, piece.length, offset)
     if (bytesRead === 0) return
     offset += bytesRead

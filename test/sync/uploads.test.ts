@@ -15,11 +15,12 @@ import { DpsError } from '../../src/base/index.js'
 import { ApiClient, keptChunks } from '../../src/client/index.js'
 import { sha256 } from '../../src/content/index.js'
 import { Namespace } from '../../src/drive/index.js'
+import { Sync } from '../../src/drive/namespace/sync.js'
 import { Uploads } from '../../src/drive/namespace/uploads.js'
 import { readConsistently } from '../../src/localfs/index.js'
 import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import type { DiskStat } from '../../src/sync/engine/index.js'
-import { Write } from '../../src/write/write.js'
+import { Write, Writes } from '../../src/write/write.js'
 import { cli } from '../cli/support.js'
 import { CountingProxy } from '../support/counting-proxy.js'
 import { MIB, randomBytes } from '../support/data.js'
@@ -322,15 +323,16 @@ describe('put', () => {
       fs.mkdirSync(join(cwd, 'sub'))
       for (const file of ['a', 'b', 'old', 'sub/z']) fs.writeFileSync(join(cwd, file), 'mine')
       fs.symlinkSync('mine', join(cwd, 'link'))
-      const method = where === 'local' ? 'putPath' : at === 'link' ? 'symlink' : 'putParts'
-      const real = Namespace.prototype[method] as (...call: unknown[]) => never
-      const spy = vi.spyOn(Namespace.prototype, method)
-      const reads = vi.spyOn(Write.prototype, 'beginFile')
-      onTestFinished(() => void [spy, reads].map((each) => each.mockRestore()))
+      const [{ putPath }, { put }] = [Namespace.prototype, Sync.prototype]
+      const local = vi.spyOn(Namespace.prototype, 'putPath')
+      const batches = vi.spyOn(Sync.prototype, 'put')
+      const large = vi.spyOn(Write.prototype, 'beginFile')
+      const small = vi.spyOn(Writes.prototype, 'putSmall')
+      onTestFinished(() => void [local, batches, large, small].map((each) => each.mockRestore()))
       async function cut(): Promise<never> {
-        spy.mockRestore()
+        for (const each of [local, batches]) each.mockRestore()
         await meanwhile(top)
-        reads.mockClear()
+        for (const each of [large, small]) each.mockClear()
         throw new DpsError('UNAVAILABLE', 'the line is cut', { reason: 'NODE_UNREACHABLE' })
       }
       async function* events(all: AsyncIterable<{ path?: string }>) {
@@ -341,10 +343,15 @@ describe('put', () => {
         }
         if (isCut) await cut()
       }
-      spy.mockImplementation(function (this: Namespace, ...call: unknown[]) {
-        const result = real.apply(this, call)
-        return method === 'symlink' ? (result as Promise<unknown>).then(cut) : events(result)
-      } as never)
+      if (where === 'local')
+        local.mockImplementation(function (this: Namespace, ...call) {
+          return events(putPath.apply(this, call) as never) as never
+        })
+      batches.mockImplementation(async function (this: Sync, ...call) {
+        const result = await put.apply(this, call)
+        const paths = result.outcomes.map((each) => 'added' in each && each.added.path)
+        return paths.includes(`${top}/${at}`) ? await cut() : result
+      })
       const env = { DPS_NODE: peer.node.api.url, DPS_TOKEN: (await tokenFor(top)).token }
       const words = ['put', '-r', cwd, top]
       const ran = await (where === 'local'
@@ -353,7 +360,10 @@ describe('put', () => {
       expect(ran.stderr).toContain('retrying')
       const text = async (name: string) =>
         `${Buffer.concat(await collect((await peer.client.downloadPath(`${top}/${name}`)).body))}`
-      return { ...ran, top, text, reads: reads.mock.calls.length }
+      const again = small.mock.calls.filter(
+        ([{ item, blocks }]) => blocks && item.place.names.join('/').endsWith(at),
+      )
+      return { ...ran, top, text, reads: large.mock.calls.length + again.length }
     }
     const write = (path: string, text: string) => peer.client.put({ text }, path)
 

@@ -17,7 +17,7 @@
  * reported.
  */
 import { createHash } from 'node:crypto'
-import { type BigIntStats, createReadStream, lstatSync, rmdirSync, unlinkSync } from 'node:fs'
+import { createReadStream, lstatSync, rmdirSync, unlinkSync } from 'node:fs'
 import { lstat, mkdir, readdir, realpath } from 'node:fs/promises'
 import { basename, join, posix } from 'node:path'
 import {
@@ -26,10 +26,17 @@ import {
   type PutEvent,
   VERIFIED_FILES_MAX,
 } from '../../api-protocol/index.js'
-import { DpsError, delay, forEachConcurrently, shellWord, toDpsError } from '../../base/index.js'
+import {
+  DpsError,
+  delay,
+  forEachConcurrently,
+  Limit,
+  shellWord,
+  toDpsError,
+} from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { isText, localPath, readableName } from '../../content/index.js'
-import { attributesOf, type FoundEntry, folderEntries, readTarget } from '../../ingest/index.js'
+import { type FoundEntry, folderEntries, readTarget } from '../../ingest/index.js'
 import { openFiles } from '../../localfs/index.js'
 import type { CommandContext } from '../api/context.js'
 import { RetryingNode } from '../api/retrying-node.js'
@@ -40,7 +47,8 @@ import { confirmLoss, isInteractive } from '../questions.js'
 import { CopyVerifier } from './copy-verifier.js'
 import { freeBytesAt, type ImportSize, importText } from './import-size.js'
 import { MoveSource } from './move-source.js'
-import { uploadTree } from './put.js'
+import { BATCHED_BYTES_MAX } from './put-batches.js'
+import { Uploader, type UploadItem } from './uploader.js'
 
 /**
  * Maximum size, in bytes, of one batch. Larger batches need fewer backups, but an interrupted batch
@@ -52,6 +60,8 @@ const BATCH_BYTES_MAX = 8 * 2 ** 30
  */
 const BATCH_SHARE = 1 / 3
 const FILES_AT_ONCE = 8
+/** Number of concurrent lookups in the drive. They share one connection. */
+const LOOKUPS_AT_ONCE = 64
 /**
  * Resolution of FAT timestamps, in milliseconds. A write that happens at least this long after a
  * file was listed is guaranteed to change its mtime.
@@ -86,19 +96,11 @@ export interface MoveInit {
   quiet: boolean
 }
 
-/** A local entry and its destination path in the drive. */
-interface Item {
-  local: string
-  path: string
-  /** The entry's stats at the time it was listed. */
-  stats: BigIntStats
-}
-
 /**
  * An item that exists in the drive with the same size or symlink target. File contents are compared
  * in a later step.
  */
-interface Stored extends Item {
+interface Stored extends UploadItem {
   cid: string
   version: number
   /** True if this move created the entry, false if it was already in the drive. */
@@ -107,9 +109,9 @@ interface Stored extends Item {
 
 interface Batch {
   /** The files and symlinks in the batch. */
-  items: Item[]
+  items: UploadItem[]
   /** The folders that have been listed completely. Children come before their parents. */
-  folders: (Item & { isNew: boolean })[]
+  folders: (UploadItem & { isNew: boolean })[]
   sizeBytes: number
   bytesMax: number
 }
@@ -142,7 +144,19 @@ export async function moveFolder(context: CommandContext, init: MoveInit): Promi
     force: yes || (force && !isInteractive(context)),
     hint: 'to continue, add --yes',
   })
-  return await new FolderMove({ context, node, proof, source }, { ...init, size }).run()
+  const uploading = new RetryingNode(context, client)
+  await uploading.notePosition(path)
+  // There is no pass, so that a single `undo` can't take back files whose originals are all gone.
+  const uploader = new Uploader(context, uploading, {
+    storage: init.storage,
+    pass: '',
+    forceRead: true,
+  })
+  try {
+    return await new FolderMove({ context, node, proof, source, uploader }, { ...init, size }).run()
+  } finally {
+    uploader.close()
+  }
 }
 
 interface FolderMoveComponents {
@@ -150,6 +164,7 @@ interface FolderMoveComponents {
   node: RetryingNode
   proof: CopyVerifier
   source: MoveSource
+  uploader: Uploader
 }
 
 class FolderMove {
@@ -157,6 +172,9 @@ class FolderMove {
   readonly #node: RetryingNode
   readonly #proof: CopyVerifier
   readonly #source: MoveSource
+  readonly #uploader: Uploader
+  readonly #lookups = new Limit(LOOKUPS_AT_ONCE)
+  readonly #largeFiles = new Limit(FILES_AT_ONCE)
   readonly #init: MoveInit & { size: ImportSize }
   readonly #call: { signal: AbortSignal }
   readonly #sums = { files: 0, sizeBytes: 0, kept: 0 }
@@ -170,13 +188,14 @@ class FolderMove {
   #separation: Promise<void> | undefined
 
   constructor(
-    { context, node, proof, source }: FolderMoveComponents,
+    { context, node, proof, source, uploader }: FolderMoveComponents,
     init: MoveInit & { size: ImportSize },
   ) {
     this.#context = context
     this.#node = node
     this.#proof = proof
     this.#source = source
+    this.#uploader = uploader
     this.#init = init
     this.#call = { signal: context.signal }
   }
@@ -205,7 +224,7 @@ class FolderMove {
    * Recursively adds a folder's entries to the current batch, and moves the batch whenever it is
    * full.
    */
-  async #list(folder: Item, isNew: boolean): Promise<void> {
+  async #list(folder: UploadItem, isNew: boolean): Promise<void> {
     // Check again, because during a long move a folder may appear that the initial scan didn't see.
     await this.#source.checkFolder(folder.local)
     const listed = await this.#orKeep(folder, () => folderEntries(folder.local, this.#call))
@@ -250,15 +269,9 @@ class FolderMove {
   }
 
   /** Creates a folder in the drive. Returns false if it already exists. */
-  async #makeFolder({ path, stats }: Item): Promise<boolean> {
-    if ((await this.#find(path))?.kind === 'directory') return false
-    const { mode, uid, gid } = attributesOf(stats)
-    let attempts = 0
-    await this.#node.call(({ namespace }) =>
-      // On a retry, the interrupted attempt may already have created the folder.
-      namespace.mkdir({ path, mode, uid, gid, parents: attempts++ > 0 }, this.#call),
-    )
-    return true
+  async #makeFolder(folder: UploadItem): Promise<boolean> {
+    if ((await this.#find(folder.path))?.kind === 'directory') return false
+    return !(await this.#uploader.folder(folder)).replaced
   }
 
   async #beginBatch(): Promise<void> {
@@ -288,15 +301,12 @@ class FolderMove {
       if (++this.#fullFiles >= FULL_FILES_MAX) throw error
       this.#keep(item, `it doesn't fit: ${error.message}`)
     }
-    for (const { local, path, stats, isNew } of folders) {
-      // Restore the folder's mtime, which changed whenever an entry was added.
-      const { mtimeNs } = attributesOf(stats)
-      if (isNew)
-        await this.#orKeep({ local }, () =>
-          this.#node.call(({ namespace }) =>
-            namespace.setAttributes({ path, mtimeNs }, this.#call),
-          ),
-        )
+    // Restore the mtimes of the folders, which changed whenever an entry was added.
+    const made = folders.filter(({ isNew }) => isNew)
+    await forEachConcurrently(Infinity, made, (folder) =>
+      this.#orKeep(folder, () => this.#uploader.restore(folder)),
+    )
+    for (const { local, path } of folders) {
       if (local === this.#source.root) continue
       if (this.#proof.isMetadataReplicated(path)) removeIfEmpty(local)
       else if (await isEmpty(local)) this.#keep({ local }, UNPROVEN)
@@ -307,11 +317,12 @@ class FolderMove {
    * Uploads, verifies and deletes the given items. Returns the ones that didn't fit in the drive,
    * each with its error.
    */
-  async #move(items: readonly Item[]): Promise<Map<Item, DpsError>> {
-    const unfitting = new Map<Item, DpsError>()
+  async #move(items: readonly UploadItem[]): Promise<Map<UploadItem, DpsError>> {
+    const unfitting = new Map<UploadItem, DpsError>()
     const comparesFromMs = performance.now() + TIME_STEP_MS
     const stored: Stored[] = []
-    await forEachConcurrently(FILES_AT_ONCE, this.#withoutOpen(items), async (item) => {
+    // The uploader limits the bytes in flight, and needs many small files at once to batch them.
+    await forEachConcurrently(Infinity, this.#withoutOpen(items), async (item) => {
       try {
         const result = await this.#orKeep(item, () => this.#store(item))
         if (result !== undefined) stored.push(result)
@@ -339,7 +350,7 @@ class FolderMove {
    * Uploads an item, unless the drive already has an entry at its path. Throws if the entry in the
    * drive differs in kind, size or symlink target.
    */
-  async #store(item: Item): Promise<Stored> {
+  async #store(item: UploadItem): Promise<Stored> {
     const found = await this.#find(item.path)
     let failure: unknown
     if (found === undefined) {
@@ -362,25 +373,27 @@ class FolderMove {
     return stored
   }
 
-  async #putFile({ local, path, stats }: Item): Promise<void> {
-    const options = { ...this.#init.storage, path, version: 0, forceRead: true }
-    const source = { path: local, dev: String(stats.dev), ino: String(stats.ino) }
-    const put = ({ namespace }: ApiClient) => namespace.putPath({ ...options, source }, this.#call)
-    try {
-      await awaitSummary(this.#node.stream(put))
-    } catch (error) {
-      if (toDpsError(error).reason !== 'NEEDS_UPLOAD') throw error
-      const { client } = await this.#context.running()
-      const report = { ...SILENT_REPORT, follow: awaitSummary }
-      await uploadTree(this.#context, client, report, { ...options, local, name: basename(local) })
+  /** Stores a file. The node reads a large one itself if it can, and small ones go in batches. */
+  async #putFile(item: UploadItem): Promise<void> {
+    const { local, path, stats } = item
+    if (stats.size > BATCHED_BYTES_MAX) {
+      const options = { ...this.#init.storage, path, version: 0, forceRead: true }
+      const source = { path: local, dev: String(stats.dev), ino: String(stats.ino) }
+      const put = ({ namespace }: ApiClient) =>
+        namespace.putPath({ ...options, source }, this.#call)
+      try {
+        return await this.#largeFiles.run(() => awaitSummary(this.#node.stream(put)))
+      } catch (error) {
+        if (toDpsError(error).reason !== 'NEEDS_UPLOAD') throw error
+      }
     }
+    await this.#uploader.file(item, { version: 0, mayExist: false })
   }
 
-  async #putSymlink({ local, path, stats }: Item): Promise<void> {
-    const target = await readTarget(local)
+  async #putSymlink(item: UploadItem): Promise<void> {
+    const target = await readTarget(item.local)
     if (!isText(target)) throw obstacle('its target is not valid UTF-8')
-    const link = { path, target, version: 0, ...attributesOf(stats) }
-    await this.#node.call(({ namespace }) => namespace.symlink(link, this.#call))
+    await this.#uploader.symlink(item, target, { version: 0 })
   }
 
   /**
@@ -433,10 +446,14 @@ class FolderMove {
   async #remove(items: readonly Stored[]): Promise<void> {
     if (items.length === 0) return
     await this.#checkNoExpiry(items.map(({ path }) => posix.dirname(path)))
-    const current = await this.#filter(items, async (item) => {
-      if (!item.isNew) await this.#checkSeparate()
-      await this.#checkInDrive(item)
-    })
+    const current = await this.#filter(
+      items,
+      async (item) => {
+        if (!item.isNew) await this.#checkSeparate()
+        await this.#checkInDrive(item)
+      },
+      LOOKUPS_AT_ONCE,
+    )
     for (const item of this.#withoutOpen(current)) {
       this.#call.signal.throwIfAborted()
       try {
@@ -480,11 +497,15 @@ class FolderMove {
    * @throws FAILED_PRECONDITION otherwise
    */
   async #checkInDrive({ path, version }: Stored): Promise<void> {
-    const { entry, vault } = await this.#node.call(({ namespace }) =>
-      namespace.statPath({ path }, this.#call),
-    )
+    const { entry, vault } = await this.#stat(path)
     if (entry?.version !== version) throw obstacle(`${path} has changed in the drive`)
     if (vault !== undefined) throw obstacle(`${path} is stored only in the vault ${vault}`)
+  }
+
+  #stat(path: string) {
+    return this.#lookups.run(() =>
+      this.#node.call(({ namespace }) => namespace.statPath({ path }, this.#call)),
+    )
   }
 
   /**
@@ -493,12 +514,10 @@ class FolderMove {
    * @throws FAILED_PRECONDITION if the entry is set to expire
    */
   async #find(path: string): Promise<PathEntry | undefined> {
-    const { entry } = await this.#node
-      .call(({ namespace }) => namespace.statPath({ path }, this.#call))
-      .catch((error) => {
-        if (toDpsError(error).code !== 'NOT_FOUND') throw error
-        return { entry: undefined }
-      })
+    const { entry } = await this.#stat(path).catch((error) => {
+      if (toDpsError(error).code !== 'NOT_FOUND') throw error
+      return { entry: undefined }
+    })
     if (!entry?.expiresAtMs) return entry
     throw new DpsError('FAILED_PRECONDITION', `${path} is set to expire from the drive`, {
       hint: `to keep it, run: dps-node expire ${shellWord(path)} never`,
@@ -514,13 +533,13 @@ class FolderMove {
     const all = new Set(folders)
     for (const folder of all) all.add(posix.dirname(folder))
     await forEachConcurrently(
-      FILES_AT_ONCE,
+      LOOKUPS_AT_ONCE,
       [...all],
       async (path) => void (await this.#find(path)),
     )
   }
 
-  #withoutOpen<T extends Item>(items: readonly T[]): T[] {
+  #withoutOpen<T extends UploadItem>(items: readonly T[]): T[] {
     const isOpen = openFiles()
     return items.filter((item) => {
       if (!isOpen(basename(item.local), item.stats.ino)) return true
@@ -530,9 +549,13 @@ class FolderMove {
   }
 
   /** Returns the items that pass a check. The others are left in place and reported. */
-  async #filter(items: readonly Stored[], check: (item: Stored) => Promise<void>) {
+  async #filter(
+    items: readonly Stored[],
+    check: (item: Stored) => Promise<void>,
+    atOnce = FILES_AT_ONCE,
+  ) {
     const passed = new Set<Stored>()
-    await forEachConcurrently(FILES_AT_ONCE, items, async (item) => {
+    await forEachConcurrently(atOnce, items, async (item) => {
       await this.#orKeep(item, () => check(item).then(() => passed.add(item)))
     })
     return items.filter((item) => passed.has(item))
@@ -594,7 +617,6 @@ class FolderMove {
 
 const UNPROVEN = 'it was copied, but could not be confirmed to be on a second disk'
 const PROBE_NAME = '.dps-move-probe'
-const SILENT_REPORT = { begin() {}, created() {}, skipped() {}, failed() {} }
 
 function obstacle(reason: string): DpsError {
   return new DpsError('FAILED_PRECONDITION', reason)
@@ -604,7 +626,7 @@ function obstacle(reason: string): DpsError {
  * Checks whether a local entry has changed since it was listed. This also detects a new hard link,
  * which changes `ctime`.
  */
-function hasChanged({ local, stats }: Item): boolean {
+function hasChanged({ local, stats }: UploadItem): boolean {
   const now = lstatSync(localPath(local), { bigint: true })
   const fields = ['dev', 'ino', 'size', 'mtimeNs', 'ctimeNs', 'nlink'] as const
   return fields.some((field) => now[field] !== stats[field])

@@ -1,41 +1,28 @@
 /**
- * The fallback for `put` when the node can't read the files itself: this process reads them and
- * uploads them over the API.
+ * The fallback for `put` when the node can't read the files itself: this process walks the folder
+ * and hands its entries to the {@link Uploader}.
  */
 
-import type { BigIntStats } from 'node:fs'
+import { randomUUID } from 'node:crypto'
 import { lstat } from 'node:fs/promises'
-import { hostname } from 'node:os'
-import type { Chunker, PutEvent } from '../../api-protocol/index.js'
-import { toDpsError, withPath } from '../../base/index.js'
-import { type ApiClient, keptChunks } from '../../client/index.js'
-import { readableName, sha256 } from '../../content/index.js'
-import {
-  attributesOf,
-  chunkingOf,
-  FolderWalker,
-  type FoundEntry,
-  folderEntries,
-  type Notice,
-} from '../../ingest/index.js'
-import { readConsistently } from '../../localfs/index.js'
+import type { PutAdded } from '../../api-protocol/index.js'
+import { DpsError, toDpsError, withPath } from '../../base/index.js'
+import type { ApiClient } from '../../client/index.js'
+import { readableName } from '../../content/index.js'
+import { FolderWalker, type FoundEntry, folderEntries, type Notice } from '../../ingest/index.js'
 import type { CommandContext } from '../api/context.js'
-import { entryAt } from '../api/paths.js'
 import { RetryingNode } from '../api/retrying-node.js'
-import { skipUploadedChunks } from './file-parts.js'
+import { count } from '../output/format.js'
+import { PendingEntries } from './pending-entries.js'
 import type { PutReport } from './report.js'
+import { type UploadConditions, Uploader, type UploaderInit, type UploadItem } from './uploader.js'
 
-/**
- * Minimum size, in bytes, of a file whose upload is resumed. Smaller files are simply sent again.
- */
-const RESUMED_BYTES_MIN = 512 * 1024
-/**
- * Maximum number of attempts when an upload fails with `CONTENT_GONE`. That happens if the partial
- * upload, or a file with the same bytes, is removed while the upload is running.
- */
-const GONE_ATTEMPTS = 3
+/** Number of finished folders whose attributes are restored together. */
+const RESTORED_TOGETHER = 256
 
-export interface UploadTreeInit {
+type Storage = UploaderInit['storage']
+
+export interface UploadTreeInit extends Storage, UploadConditions {
   local: string
   name: string
   /**
@@ -43,47 +30,51 @@ export interface UploadTreeInit {
    * existing folder. A folder is placed inside the destination if it ends with a slash.
    */
   path: string
-  policy: string
-  chunkSizeBytes: number
-  chunker: Chunker
   /** Whether to send every chunk, even if the node already has it. */
   forceRead: boolean
-  /** Time, in milliseconds, after which the new file or folder expires. */
-  ttlMs?: number
-  /** The version that the destination must have for the upload to proceed. */
-  version?: number
 }
 
-/** Options that apply only to the top-level file or folder, not to the entries inside it. */
-type TopOptions = Pick<UploadTreeInit, 'ttlMs' | 'version'>
-
-type UploadReport = Pick<PutReport, 'begin' | 'follow' | 'created' | 'skipped' | 'failed'>
-
 /**
- * Uploads a local file or folder tree to the drive, one entry at a time, and passes the results to
- * `report`. Interrupted uploads of large files are resumed.
+ * Uploads a local file or folder tree to the drive, and passes the results to `report`. The whole
+ * tree is one change for `undo`, unless the node restarts in between or is older than 0.5.0.
  */
 export async function uploadTree(
   context: CommandContext,
   client: ApiClient,
-  report: UploadReport,
-  init: UploadTreeInit,
+  report: PutReport,
+  { local, name, path, forceRead, ttlMs, version, ...storage }: UploadTreeInit,
 ): Promise<void> {
-  const { local, name, path, version } = init
   const node = new RetryingNode(context, client)
-  const tree = new UploadTree(context, node, report, init)
   const stats = await lstat(local, { bigint: true })
-  const isInside = stats.isDirectory() ? path.endsWith('/') : await tree.isDirectory(path)
-  const at = isInside ? `${path.replace(/\/+$/, '')}/${name}` : path
-  report.begin(at)
-  // This call changes no attributes. It only fails if the folder's version doesn't match.
-  if (version && stats.isDirectory())
-    await node.call(({ namespace }) =>
-      namespace.setAttributes({ path: at, version }, { signal: context.signal }),
-    )
-  await node.notePosition(at)
-  if (stats.isDirectory()) await tree.folder(local, at, stats, init)
-  else await tree.file(local, at, stats, init)
+  const isFolder = stats.isDirectory()
+  const found = { files: 0, sizeBytes: 0, isComplete: false }
+  const uploader = new Uploader(context, node, {
+    storage,
+    forceRead,
+    pass: isFolder ? randomUUID() : '',
+    onRedundancy: (redundancy) => report.noteRedundancy(redundancy),
+    onProgress(doneBytes, unsentBytes) {
+      const totalBytes = isFolder ? (found.isComplete ? found.sizeBytes : 0) : Number(stats.size)
+      const extra = found.files > 1 ? count(found.files, 'file') : ''
+      context.progress.update(doneBytes, totalBytes, extra, unsentBytes)
+    },
+  })
+  try {
+    const isInside = isFolder
+      ? path.endsWith('/')
+      : (await uploader.find(path))?.kind === 'directory'
+    const top = { local, stats, path: isInside ? `${path.replace(/\/+$/, '')}/${name}` : path }
+    const conditions = {
+      ...(ttlMs !== undefined && { ttlMs }),
+      ...(version !== undefined && { version }),
+    }
+    report.begin(top.path)
+    await node.notePosition(top.path)
+    if (isFolder) await new TreeUpload(uploader, report, found).run(top, conditions)
+    else report.added(await uploader.stream(top, conditions))
+  } finally {
+    uploader.close()
+  }
 }
 
 /** Error codes that affect only a single entry, so the remaining entries are still uploaded. */
@@ -97,139 +88,132 @@ const OF_ONE_ENTRY: ReadonlySet<string> = new Set([
 
 function noticeOf(local: string, error: unknown): Notice {
   const { code, message } = toDpsError(error)
-  if (!OF_ONE_ENTRY.has(code)) throw error
+  if (!OF_ONE_ENTRY.has(code) && !isBadSector(error)) throw error
   const path = readableName(local)
   return { type: 'notice', code, path, message: withPath(message, path) }
 }
 
-class UploadTree {
-  readonly #walker: FolderWalker
-  readonly #context: CommandContext
-  readonly #node: RetryingNode
-  readonly #report: UploadReport
-  readonly #init: UploadTreeInit
+/** Checks whether the local disk has failed to read an entry. Errors of the node have no errno. */
+function isBadSector(error: unknown): boolean {
+  const cause = error instanceof DpsError ? error.cause : error
+  return (cause as NodeJS.ErrnoException | undefined)?.code === 'EIO'
+}
 
-  constructor(
-    context: CommandContext,
-    node: RetryingNode,
-    report: UploadReport,
-    init: UploadTreeInit,
-  ) {
-    this.#context = context
-    this.#node = node
+/** The files that are stored so far, and the total size of those that the walk has found. */
+interface TreeProgress {
+  files: number
+  sizeBytes: number
+  isComplete: boolean
+}
+
+/** Resolves to a folder once it exists in the drive, or to undefined if it can't be created. */
+type MadeFolder = Promise<PutAdded | undefined>
+
+/** Uploads one folder tree. The walk runs ahead, and each entry waits only for its own folder. */
+class TreeUpload {
+  readonly #uploader: Uploader
+  readonly #report: PutReport
+  readonly #progress: TreeProgress
+  readonly #walker: FolderWalker
+  readonly #pending: PendingEntries
+  /** The new folders whose entries are all stored, and whose attributes have yet to be restored. */
+  readonly #finished: UploadItem[] = []
+
+  constructor(uploader: Uploader, report: PutReport, progress: TreeProgress) {
+    this.#uploader = uploader
     this.#report = report
-    this.#init = init
+    this.#progress = progress
+    this.#pending = new PendingEntries(uploader.signal, (error) => uploader.close(error))
     this.#walker = new FolderWalker({
-      signal: context.signal,
+      signal: uploader.signal,
       notify: ({ code, message }) =>
         code === 'SKIPPED' ? report.skipped(message) : report.failed(message),
       noticeOf,
       needsText: true,
-      isSerial: true,
     })
   }
 
-  async isDirectory(path: string): Promise<boolean> {
-    const { signal } = this.#context
-    try {
-      const { kind } = await this.#node.call((client) =>
-        entryAt(client, path, { stale: false, signal }),
-      )
-      return kind === 'directory'
-    } catch (error) {
-      if (toDpsError(error).code === 'NOT_FOUND') return false
-      throw error
-    }
+  async run(top: UploadItem, conditions: UploadConditions): Promise<void> {
+    await this.#pending.during(async () => {
+      const entries = await folderEntries(top.local, this.#uploader)
+      const made = await this.#uploader.folder(top, conditions)
+      if (!made.replaced) this.#report.added(made)
+      await this.#children(top, entries, Promise.resolve(made))
+      this.#progress.isComplete = true
+    })
+    await this.#restoreFinished()
   }
 
-  async file(local: string, path: string, stats: BigIntStats, top: TopOptions = {}): Promise<void> {
-    const { signal, progressHz } = this.#context
-    const { policy, chunkSizeBytes, chunker, forceRead } = this.#init
-    const options = {
-      policy,
-      chunkSizeBytes,
-      chunker,
-      // Always request progress events, because they also signal that an outage has ended.
-      progressHz: progressHz || 1,
-      signal,
-      ...attributesOf(stats),
-      ...(top.ttlMs !== undefined && { ttlMs: top.ttlMs }),
-      ...(top.version !== undefined && { version: top.version }),
-      sizeBytes: Number(stats.size),
-      draft: Buffer.from(sha256(Buffer.from(`${hostname()} ${local}`))).toString('hex'),
-    }
-    const { draft: name, sizeBytes, mtimeNs } = options
-    const chunking = chunkingOf({ chunkSizeBytes, ...(chunker && { chunker }) })
-    let usesKept = sizeBytes >= RESUMED_BYTES_MIN
-    let isRepeated = false
-    let gone = 0
-    const node = this.#node
-    async function* attempt(client: ApiClient): AsyncGenerator<PutEvent> {
-      const isListed = usesKept && (isRepeated || !forceRead)
-      isRepeated = true
-      const { token: kept, indexes } = isListed
-        ? await keptChunks(client, { path, name, sizeBytes, mtimeNs }, { signal })
-        : { token: '', indexes: new Map<string, number>() }
-      const parts = skipUploadedChunks(readConsistently(local), indexes, chunking)
-      // Buffer the results until the attempt succeeds, so that a retried file is reported only
-      // once.
-      const results: PutEvent[] = []
-      try {
-        for await (const each of client.putParts(parts, path, {
-          ...options,
-          ...node.since,
-          kept,
-        })) {
-          if (each.event.case === 'progress') yield each
-          else results.push(each)
-        }
-      } catch (error) {
-        const { code, reason } = toDpsError(error)
-        if (reason === 'CONTENT_GONE' && ++gone < GONE_ATTEMPTS) return yield* attempt(client)
-        if (code !== 'FAILED_PRECONDITION' || kept === '') throw error
-        usesKept = false
-        return yield* attempt(client)
-      }
-      yield* results
-    }
-    await this.#report.follow(node.stream(attempt))
-  }
-
-  async folder(
-    local: string,
-    path: string,
-    stats: BigIntStats,
-    top: TopOptions = {},
+  async #children(
+    folder: UploadItem,
+    entries: Awaited<ReturnType<typeof folderEntries>>,
+    made: MadeFolder,
   ): Promise<void> {
-    const { signal } = this.#context
-    const node = this.#node
-    const entries = await folderEntries(local, { signal })
-    const isNew = top.version === 0 || !(await this.isDirectory(path))
-    const { mode, ...others } = attributesOf(stats)
-    if (isNew) {
-      let attempts = 0
-      const { version } = await node.call(({ namespace }) => {
-        // On a retry, the previous attempt may already have created the folder.
-        const parents = attempts++ > 0 && top.version !== 0
-        return namespace.mkdir({ path, mode, ttlMs: top.ttlMs ?? 0, parents }, { signal })
-      })
-      this.#report.created('directory', { path, version })
+    const uploader = this.#uploader
+    const itemOf = ({ path: local, name, stats }: FoundEntry) => {
+      return { local, stats, path: `${folder.path}/${name}` }
     }
+    const stored = new Set<Promise<unknown>>()
+    /** Starts an entry's upload, and returns its result, which is undefined if it has failed. */
+    const start = async (item: UploadItem, upload: () => Promise<PutAdded | undefined>) => {
+      const started = await this.#pending.start(() => this.#orNotice(item, made, upload))
+      stored.add(started.result)
+      void started.result.then(() => stored.delete(started.result))
+      return started
+    }
+    const leaf = async (item: UploadItem, upload: (parent: PutAdded) => Promise<PutAdded>) =>
+      void (await start(item, async () => {
+        const parent = await made
+        return parent && (await upload(parent))
+      }))
     await this.#walker.walk<FoundEntry, void>(entries, {
-      file: (child) => this.file(child.path, `${path}/${child.name}`, child.stats),
-      folder: (child) => this.folder(child.path, `${path}/${child.name}`, child.stats),
-      symlink: async (child, target) => {
-        const link = { path: `${path}/${child.name}`, target, ...attributesOf(child.stats) }
-        this.#report.created(
-          'symlink',
-          await node.call(({ namespace }) =>
-            namespace.symlink({ ...link, since: node.since }, { signal }),
-          ),
-        )
+      file: (child) => {
+        const item = itemOf(child)
+        this.#progress.sizeBytes += Number(item.stats.size)
+        return leaf(item, ({ replaced }) => uploader.file(item, { mayExist: replaced }))
+      },
+      symlink: (child, target) =>
+        leaf(itemOf(child), () => uploader.symlink(itemOf(child), target)),
+      folder: async (child) => {
+        const item = itemOf(child)
+        const children = await folderEntries(item.local, uploader)
+        const { result } = await start(item, () => uploader.folder(item))
+        await this.#children(item, children, result)
       },
     })
-    // Set the attributes last, because adding an entry changes the folder's mtime.
-    if (isNew)
-      await node.call(({ namespace }) => namespace.setAttributes({ path, ...others }, { signal }))
+    // Restore the attributes last, because adding an entry changes the folder's mtime.
+    await this.#pending.start(async () => {
+      await Promise.all(stored)
+      if ((await made)?.replaced !== false) return
+      if (this.#finished.push(folder) >= RESTORED_TOGETHER) await this.#restoreFinished()
+    })
+  }
+
+  /** Reports the result of an upload. The entries of a folder that has failed are not reported. */
+  async #orNotice(
+    { local }: UploadItem,
+    parent: MadeFolder,
+    upload: () => Promise<PutAdded | undefined>,
+  ): Promise<PutAdded | undefined> {
+    try {
+      const added = await upload()
+      await parent
+      if (added === undefined || (added.kind === 'directory' && added.replaced)) return added
+      if (added.kind === 'file') this.#progress.files++
+      this.#report.added(added)
+      return added
+    } catch (error) {
+      const { message } = noticeOf(local, error)
+      if (await parent) this.#report.failed(message)
+      return undefined
+    }
+  }
+
+  async #restoreFinished(): Promise<void> {
+    const restore = (folder: UploadItem) =>
+      this.#uploader
+        .restore(folder)
+        .catch((error) => this.#report.failed(noticeOf(folder.local, error).message))
+    await Promise.all(this.#finished.splice(0).map(restore))
   }
 }

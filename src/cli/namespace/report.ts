@@ -3,27 +3,15 @@
  * command made.
  */
 import { posix } from 'node:path'
-import type { PutEvent } from '../../api-protocol/index.js'
+import type { PutAdded, PutEvent } from '../../api-protocol/index.js'
 import type { CommandContext } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, shown, transferred } from '../output/format.js'
+import type { PutRedundancy } from './put-batches.js'
 
 /** Codes of the notices that don't affect the exit code. */
 const HARMLESS = ['SKIPPED']
-
-interface Added {
-  path: string
-  kind: string
-  cid: string
-  sizeBytes: number
-  chunks: number
-  newBytes: number
-  version: number
-  replaced: boolean
-  unchanged: boolean
-  updated?: boolean
-}
 
 interface Sums {
   files: number
@@ -32,13 +20,6 @@ interface Sums {
   sizeBytes: number
   newBytes: number
   failed: number
-}
-
-interface Made {
-  path: string
-  version: number
-  replaced?: boolean
-  unchanged?: boolean
 }
 
 const NOTHING: Sums = {
@@ -66,6 +47,7 @@ export class PutReport {
    * copies, and the number of cluster members.
    */
   #places = { copies: 1, copiesWanted: 1, members: 1 }
+  #hasPlaces = false
   #erasureCode = ''
   #partly = false
   /** Number of files for which only the date, policy or expiry changed. */
@@ -97,9 +79,7 @@ export class PutReport {
   process({ event }: PutEvent): void {
     if (event.case === 'summary') {
       const { path, files, directories, symlinks, sizeBytes, newBytes, failed } = event.value
-      const { copies, copiesWanted, members } = event.value
-      this.#places = { copies, copiesWanted, members }
-      this.#erasureCode = event.value.erasureCode
+      this.noteRedundancy(event.value)
       if (this.#path === '') this.#path = path
       this.#add({ files, directories, symlinks, sizeBytes, newBytes, failed })
     } else if (event.case === 'added') {
@@ -133,15 +113,20 @@ export class PutReport {
     return this.#first === this.#path
   }
 
-  /** Reports a folder or a symlink that was created by a separate call. */
-  created(
-    kind: 'directory' | 'symlink',
-    { path, version, replaced = false, unchanged = false }: Made,
-  ): void {
-    if (this.#path === '') this.#path = path
-    const empty = { cid: '', sizeBytes: 0, chunks: 0, newBytes: 0 }
-    this.#print({ ...empty, path, kind, version, replaced, unchanged })
-    this.#add(kind === 'directory' ? { directories: 1 } : { symlinks: 1 })
+  /** Reports an entry that an upload has stored, and adds it to the totals. */
+  added(added: PutAdded): void {
+    const { kind, sizeBytes, newBytes } = added
+    this.#print(added)
+    const sum = kind === 'file' ? 'files' : kind === 'directory' ? 'directories' : 'symlinks'
+    this.#add({ [sum]: 1, sizeBytes, newBytes })
+  }
+
+  /** Notes the redundancy of some stored files. The summary shows the lowest one. */
+  noteRedundancy({ copies, copiesWanted, members, erasureCode }: PutRedundancy): void {
+    if (this.#hasPlaces && this.#places.copies <= copies) return
+    this.#hasPlaces = true
+    this.#places = { copies, copiesWanted, members }
+    this.#erasureCode = erasureCode
   }
 
   /** Prints a note about a skipped entry, without counting it as a failure. */
@@ -195,7 +180,7 @@ export class PutReport {
     for (const [name, value] of Object.entries(sums)) this.#sums[name as keyof Sums] += value
   }
 
-  #print(added: Added): void {
+  #print(added: PutAdded): void {
     this.begun = true
     this.#first ??= added.path
     const context = this.#context

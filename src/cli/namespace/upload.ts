@@ -1,8 +1,10 @@
 /**
  * The fallback for `publish` when the node can't read the files itself: this process reads them and
- * uploads them over the API. Each folder is created after all of its entries have been stored.
+ * uploads them over the API, several at a time. Each folder is created after all of its entries
+ * have been stored.
  */
 
+import { setMaxListeners } from 'node:events'
 import { createReadStream } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
@@ -14,8 +16,10 @@ import {
   type PublishEvent,
 } from '../../api-protocol/index.js'
 import {
+  childController,
   DpsError,
   type EventQueue,
+  Limit,
   RunningOperations,
   streamEvents,
   toDpsError,
@@ -27,6 +31,7 @@ import {
   FolderWalker,
   type FoundEntry,
   folderEntries,
+  type Notice,
   PublishFilter,
   readTarget,
   skippedNotice,
@@ -34,6 +39,7 @@ import {
 import type { CommandContext } from '../api/context.js'
 import type { PathSource } from '../local/sources.js'
 import { grouped, humanBytes } from '../output/format.js'
+import { PendingEntries } from './pending-entries.js'
 
 /**
  * Upper bounds, in bytes, on the encoded size of one folder entry (excluding its name and target)
@@ -41,6 +47,8 @@ import { grouped, humanBytes } from '../output/format.js'
  */
 const ENTRY_BYTES = 96
 const OPTIONS_BYTES = 8192
+/** Number of concurrent requests. Each one has its own connection, which later ones reuse. */
+const REQUESTS_AT_ONCE = 16
 
 export interface WireOptions {
   chunkSizeBytes: number
@@ -64,6 +72,17 @@ interface NewEntry {
   target: string
 }
 
+interface UploadedEntry {
+  entry: NewEntry
+  /** The `added` events of everything below the entry in name order, and then its own. */
+  added: PublishEvent[]
+}
+
+/** An entry whose upload is under way. Its result is undefined if it was skipped or cancelled. */
+interface StartedEntry {
+  result: Promise<UploadedEntry | undefined>
+}
+
 /**
  * Uploads and publishes one local path, and yields the resulting events. The `added` events for a
  * folder's entries are held back until the end, because the entries are not protected from garbage
@@ -82,7 +101,7 @@ export function uploadPath(
       if (source.isDirectory) {
         await checkFolders(source.path, new PublishFilter(source.path, { hidden }), context.signal)
       }
-      await upload[source.isDirectory ? 'folder' : 'file'](source.path, name, true)
+      await upload.run(source, name)
     },
     context.signal,
     new RunningOperations(),
@@ -141,11 +160,16 @@ class PathUpload {
   readonly #client: ApiClient
   readonly #options: WireOptions
   readonly #push: EventQueue<PublishEvent>['push']
+  readonly #controller: ReturnType<typeof childController>
   readonly #walker: FolderWalker
+  readonly #pending: PendingEntries
+  readonly #requests = new Limit(REQUESTS_AT_ONCE)
   readonly #filter: PublishFilter
   readonly #excluded: ExcludedEntries = { ignored: 0, hidden: 0, paths: [] }
-  readonly #added: PublishEvent[] = []
   readonly #sums = { files: 0, sizeBytes: 0, newBytes: 0 }
+  #doneBytes = 0
+  /** Number of files that could not be opened after the walk had passed them. */
+  #unreadable = 0
 
   constructor(
     context: CommandContext,
@@ -159,52 +183,74 @@ class PathUpload {
     this.#client = client
     this.#options = options
     this.#push = push
+    this.#controller = childController(context.signal)
+    const { signal } = this.#controller
+    setMaxListeners(0, signal)
+    this.#pending = new PendingEntries(signal, (error) => this.#controller.abort(error))
     this.#walker = new FolderWalker({
-      signal: context.signal,
+      signal,
       notify: ({ message }) => context.noteAsIs(`note: ${message}`),
-      noticeOf: (path, error) => {
-        if (!isUnreadable(error)) throw error
-        return skippedNotice(path, error)
-      },
-      isSerial: true,
+      noticeOf,
     })
   }
 
   /**
-   * Uploads one file and returns its folder entry.
-   *
-   * @param isRoot true for the path that the user gave. Pinning, replication and the custom name
-   *   apply only to that path
+   * Uploads the path that the user gave. Pinning, replication and the custom name apply only to it,
+   * and not to the entries below it.
    */
-  file(path: string, name: string, isRoot = false): Promise<NewEntry> {
-    const { signal, progressHz } = this.#context
-    const bytes = createReadStream(localPath(path), { highWaterMark: 1024 * 1024 })
-    const options = { ...this.#optionsFor(name, isRoot), progressHz, signal }
-    return this.#follow(name, isRoot, (onEvent) =>
-      this.#client.publish(bytes, { ...options, onEvent }),
-    )
+  async run({ path, isDirectory }: PathSource, name: string): Promise<void> {
+    try {
+      if (!isDirectory) return void (await this.#file(path, name, true))
+      await this.#pending.during(async () => void (await this.#folder(path, name, true)))
+    } finally {
+      this.#controller.dispose()
+    }
   }
 
-  async folder(path: string, name: string, isRoot = false): Promise<NewEntry> {
-    const { signal } = this.#context
-    const entries: NewEntry[] = []
-    const children = await folderEntries(path, { signal, filter: this.#filter })
-    await this.#walker.walk<FoundEntry, NewEntry>(children, {
-      file: (child) => this.file(child.path, `${name}/${child.name}`),
-      folder: (child) => this.folder(child.path, `${name}/${child.name}`),
-      symlink: async ({ name }, target) => ({
-        name,
-        kind: 'symlink',
-        cid: '',
-        sizeBytes: 0,
-        target,
-      }),
-      add: (entry) => void entries.push(entry),
+  #file(path: string, name: string, isRoot = false): Promise<UploadedEntry> {
+    const { signal } = this.#controller
+    const options = {
+      ...this.#optionsFor(name, isRoot),
+      progressHz: this.#context.progressHz,
+      signal,
+    }
+    return this.#follow(name, isRoot, [], (onEvent) => {
+      const bytes = createReadStream(localPath(path), { highWaterMark: 1024 * 1024 })
+      return this.#client.publish(bytes, { ...options, onEvent })
     })
-    const request = { entries: entries.map(entryToWire), options: this.#optionsFor(name, isRoot) }
-    return this.#follow(name, isRoot, async (onEvent) => {
-      for await (const event of this.#client.content.publishDirectory(request, { signal }))
-        await onEvent(event)
+  }
+
+  /** Walks a folder, and starts the uploads of its entries and then of the folder itself. */
+  async #folder(path: string, name: string, isRoot = false): Promise<StartedEntry> {
+    const { signal } = this.#controller
+    const started: StartedEntry[] = []
+    const children = await folderEntries(path, { signal, filter: this.#filter })
+    await this.#walker.walk<FoundEntry, StartedEntry>(children, {
+      file: (child) =>
+        this.#pending.start(() =>
+          this.#file(child.path, `${name}/${child.name}`).catch((error) => {
+            this.#context.noteAsIs(`note: ${noticeOf(child.path, error).message}`)
+            this.#unreadable++
+            return undefined
+          }),
+        ),
+      folder: (child) => this.#folder(child.path, `${name}/${child.name}`),
+      symlink: async ({ name }, target) => {
+        const entry = { name, kind: 'symlink' as const, cid: '', sizeBytes: 0, target }
+        return { result: Promise.resolve({ entry, added: [] }) }
+      },
+      add: (each) => void started.push(each),
+    })
+    return await this.#pending.start(async () => {
+      const results = await Promise.all(started.map(({ result }) => result))
+      const uploaded = results.filter((each) => each !== undefined)
+      const entries = uploaded.map(({ entry }) => entryToWire(entry))
+      const request = { entries, options: this.#optionsFor(name, isRoot) }
+      const below = uploaded.flatMap(({ added }) => added)
+      return await this.#follow(name, isRoot, below, async (onEvent) => {
+        for await (const event of this.#client.content.publishDirectory(request, { signal }))
+          await onEvent(event)
+      })
     })
   }
 
@@ -221,33 +267,60 @@ class PathUpload {
    * Runs one publish call and returns the new entry. The names in its events are replaced with the
    * local paths that the user recognizes. Only the root emits a summary, which has the totals for
    * the whole tree.
+   *
+   * @param added the `added` events of everything below the entry. Its own event is appended
    */
   async #follow(
     name: string,
     isRoot: boolean,
+    added: PublishEvent[],
     call: (onEvent: (event: PublishEvent) => Promise<void>) => Promise<unknown>,
-  ): Promise<NewEntry> {
+  ): Promise<UploadedEntry> {
     let entry: NewEntry | undefined
-    await call(async (event) => {
+    let doneBytes = 0
+    const reach = (bytes: number) => {
+      this.#doneBytes += bytes - doneBytes
+      doneBytes = bytes
+    }
+    const onEvent = async (event: PublishEvent) => {
       const { case: type, value } = event.event
       if (type === 'added') {
         const { cid, kind, sizeBytes } = value
         entry = { name: name.slice(name.lastIndexOf('/') + 1), kind, cid, sizeBytes, target: '' }
         value.name = readableName(name)
-        this.#added.push(event)
+        added.push(event)
+        if (kind === 'file') reach(sizeBytes)
       } else if (type === 'summary') {
         for (const key of ['files', 'sizeBytes', 'newBytes'] as const) this.#sums[key] += value[key]
         if (!isRoot) return
-        Object.assign(value, this.#sums, { failed: this.#walker.failed })
+        Object.assign(value, this.#sums, { failed: this.#walker.failed + this.#unreadable })
         if (this.#excluded.paths.length > 0) value.excluded = this.#excluded
-        for (const each of [...this.#added, event]) await this.#push(each)
+        for (const each of [...added, event]) await this.#push(each)
       } else {
+        if (type === 'progress' && !isRoot) {
+          reach(value.doneBytes)
+          Object.assign(value, {
+            doneBytes: this.#doneBytes,
+            totalBytes: 0,
+            files: this.#sums.files,
+          })
+        }
         await this.#push(event)
       }
+    }
+    await this.#requests.run(async () => {
+      // A folder must not be published without the entries that a failure has cancelled.
+      this.#controller.signal.throwIfAborted()
+      await call(onEvent)
     })
-    if (entry !== undefined) return entry
+    if (entry !== undefined) return { entry, added }
     throw new DpsError('UNAVAILABLE', `the node did not confirm that it stored ${name}`)
   }
+}
+
+function noticeOf(path: string, error: unknown): Notice {
+  if (!isUnreadable(error)) throw error
+  return skippedNotice(path, error)
 }
 
 function entryToWire({ name, target, ...rest }: NewEntry) {

@@ -21,7 +21,6 @@ import type {
   ApplyChangesResponse,
   LogPosition,
   PathEntry,
-  SyncFailure,
   UploadPart,
 } from '../../api-protocol/index.js'
 import {
@@ -29,13 +28,11 @@ import {
   BandwidthLimit,
   Deadline,
   DpsError,
-  errorReasonOf,
   handOver,
-  isErrorCode,
   timeoutError,
   toDpsError,
 } from '../../base/index.js'
-import { type ApiClient, keptChunks } from '../../client/index.js'
+import { type ApiClient, errorOfFailure, keptChunks } from '../../client/index.js'
 import { cutPieces, DIGEST_BYTES, fastCdcChunking, MIN_CHUNK_BYTES } from '../../content/index.js'
 import {
   type ChangeOptions,
@@ -276,7 +273,7 @@ export class ApiRemote implements SyncRemote {
     const { outcomes } = await this.#client.sync.readFiles({ files }, callOf(options))
     const sizeBytes = outcomes.reduce((sum, { data }) => sum + data.length, 0)
     await this.#received.take(sizeBytes, options)
-    return outcomes.map(({ failure, data }) => (failure ? errorOf(failure) : data))
+    return outcomes.map(({ failure, data }) => (failure ? errorOfFailure(failure) : data))
   }
 
   /**
@@ -459,13 +456,8 @@ function entryOf(entry: PathEntry): RemoteEntry {
 function outcomesOf({ outcomes, position }: ApplyChangesResponse): RemoteOutcomes {
   return {
     outcomes: outcomes.map(({ failure, id, version, cid }) =>
-      failure ? errorOf(failure) : { id, version, cid },
+      failure ? errorOfFailure(failure) : { id, version, cid },
     ),
     position: positionOf(position!),
   }
-}
-
-function errorOf({ code, message, reason }: SyncFailure): DpsError {
-  const options = { reason: errorReasonOf(reason) }
-  return new DpsError(isErrorCode(code) ? code : 'INTERNAL', message, options)
 }
