@@ -24,6 +24,11 @@ export interface LevelDbInit {
   maxFileSize: number
   cacheSize: number
   /**
+   * Maximum number of open files, of which all but ten are tables.
+   * @default 1000
+   */
+  maxOpenFiles?: number
+  /**
    * Whether to create the database if it doesn't exist.
    * @default true
    */

@@ -73,7 +73,19 @@ const GARBAGE_SHARE = 1 / 20
  */
 const FREE_SHARE = 1 / 16
 const GARBAGE_BYTES_MIN = 2 * MIB
-const PRESSURE_STEP_MS = { growing: 50, resting: 1_000 }
+/**
+ * Free memory of the container, as a fraction of the budget, below which a busy process drops its
+ * caches too. The kernel's own memory and the program's code have to fit into that remainder.
+ */
+const DROP_BELOW_SHARE = 1 / 4
+/** Minimum interval between such drops, because the running job may need a cache again. */
+const DROP_EVERY_MS = 10_000
+const PRESSURE_STEP_MS = { working: 50, resting: 1_000 }
+/**
+ * Time without growth after which a process counts as resting. A job pauses between its batches, and
+ * the next batch can allocate more within a second than a small container has left.
+ */
+const RESTING_AFTER_MS = 5_000
 
 /**
  * Time to wait after a garbage collection, while a background thread frees the memory of dead
@@ -85,7 +97,8 @@ const SWEEP_MS = 50
  * Creates the lifecycle parts that release this process's unused memory. Returns an empty array
  * unless `--expose-gc` is enabled, which `bin/dps-node.cjs` does.
  *
- * @param dropCaches called when the process becomes idle after a job, before garbage is collected
+ * @param dropCaches called before garbage is collected, when the process becomes idle after a job
+ *   or its container is nearly full. It must leave alone what is in use
  * @param log the node's logger, whose registry will list the workers
  */
 export function processMemoryRelease(
@@ -154,35 +167,42 @@ export function memoryRelease(components: MemoryReleaseComponents): Required<Par
 /**
  * Creates a lifecycle part that limits garbage under memory pressure. It triggers a collection
  * whenever the process has grown by a twentieth of the budget, or sooner if the container is nearly
- * full.
+ * full. In that case it also drops the caches that earlier jobs have left.
  */
 export function garbageLimit(
   components: MemoryReleaseComponents,
   budgetBytes: number,
 ): Required<Part> {
-  const { usage, freeBytes, collect, trim } = components
+  const { usage, freeBytes, collect, dropCaches, trim, clock } = components
   const isDue = (bytes: number, grownBytes: number) => {
     if (grownBytes < GARBAGE_BYTES_MIN) return false
     const free = freeBytes()
     const isShort = bytes > PRESSURE_SHARE * budgetBytes || free < PRESSURE_SHARE * budgetBytes
     return isShort && grownBytes >= Math.min(GARBAGE_SHARE * budgetBytes, FREE_SHARE * free)
   }
-  let stepMs = PRESSURE_STEP_MS.resting
+  let grownAtMs = Number.NEGATIVE_INFINITY
+  let nextDropMs = 0
   let lastBytes = 0
   let leastBytes = Number.POSITIVE_INFINITY
   const step = async () => {
     const { bytes } = usage()
-    const isGrowing = bytes - lastBytes >= MIB
-    lastBytes = bytes
+    // Growth adds up over the steps, because a job may grow by less than a MiB in each of them.
+    const hasGrown = bytes - lastBytes >= MIB
+    if (hasGrown) grownAtMs = clock.monotonicMs()
+    if (hasGrown || bytes < lastBytes) lastBytes = bytes
     leastBytes = Math.min(leastBytes, bytes)
     if (isDue(bytes, bytes - leastBytes)) {
+      if (clock.monotonicMs() >= nextDropMs && freeBytes() < DROP_BELOW_SHARE * budgetBytes) {
+        nextDropMs = clock.monotonicMs() + DROP_EVERY_MS
+        await dropCaches()
+      }
       await collect()
       await trim()
       lastBytes = usage().bytes
       leastBytes = lastBytes
     }
-    stepMs = isGrowing ? PRESSURE_STEP_MS.growing : Math.min(2 * stepMs, PRESSURE_STEP_MS.resting)
-    return stepMs
+    const isResting = clock.monotonicMs() - grownAtMs >= RESTING_AFTER_MS
+    return isResting ? PRESSURE_STEP_MS.resting : PRESSURE_STEP_MS.working
   }
   const serviceId = 'garbage-limit'
   const worker = new PacedWorker(components, step, { name: serviceId })

@@ -81,7 +81,7 @@ test('garbage limit: a job stays near a third of the budget, and an idle process
   expect(await run(2, { mibPerSecond: 40 })).toEqual([])
   expect(await run(20, { mibPerSecond: 40 })).toContain('collect')
   expect(counts.peakBytes).toBeLessThan(155 * MIB)
-  await run(5)
+  await run(6)
   expect(await run(20)).toEqual([])
   expect(counts.steps).toBe(20)
 })
@@ -92,4 +92,25 @@ test('garbage limit: even a small process keeps little garbage if other processe
   await run(2, { mibPerSecond: 10 })
   expect(await run(20, { mibPerSecond: 10 })).toContain('collect')
   expect(counts.peakBytes).toBeLessThan(LIVE_BYTES + 6 * MIB)
+})
+
+test('garbage limit: a batch that follows a pause in the job is noticed at once', async () => {
+  const create = (components: MemoryReleaseComponents) => garbageLimit(components, 256e6)
+  const { run, counts } = await startProcess(create, { freeBytes: 40e6 })
+  await run(2, { mibPerSecond: 100 })
+  for (const pauseSeconds of [0.5, 1, 2, 4]) {
+    await run(pauseSeconds)
+    await run(1, { mibPerSecond: 100 })
+    expect(counts.peakBytes).toBeLessThan(LIVE_BYTES + 11 * MIB)
+  }
+})
+
+test.each([
+  [40e6, 3],
+  [80e6, 0],
+])('garbage limit: with %d bytes left, a long job drops caches %d times', async (freeBytes, n) => {
+  const create = (components: MemoryReleaseComponents) => garbageLimit(components, 256e6)
+  const { run } = await startProcess(create, { freeBytes })
+  const calls = await run(25, { cpuShare: 1, mibPerSecond: 10 })
+  expect(calls.filter((call) => call === 'drop')).toHaveLength(n)
 })

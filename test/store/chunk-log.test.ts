@@ -172,3 +172,19 @@ test('chunk log: writes and acknowledges nothing after a failure', async () => {
   })
   await expect(log.sync()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
 })
+
+test.runIf(process.platform === 'linux')(
+  'chunk log: few tables stay mapped if memory is tight',
+  async () => {
+    setMemoryBudget(MEMORY_BYTES_MIN)
+    cleanUp(() => setMemoryBudget(0))
+    const { log, path } = await openLog()
+    for (let i = 0; i < 100; i++) {
+      await log.append([record(log, randomBytes(100))])
+      await log.flush()
+    }
+    expect(await tables(path)).toBeGreaterThan(90)
+    const maps = (await fs.readFile('/proc/self/maps', 'utf8')).split('\n')
+    expect(maps.filter((line) => line.includes(path)).length).toBeLessThanOrEqual(64)
+  },
+)

@@ -16,12 +16,16 @@ export async function disableIncrementalMarking(): Promise<void> {
 }
 
 /**
- * Makes V8 collect garbage sooner and compact more if the memory budget is tight, at some cost in
- * speed.
+ * Makes V8 collect garbage sooner, compact more and compile less if the memory budget is tight, at
+ * some cost in speed.
  */
 export async function keepHeapSmallIfTight(): Promise<void> {
   if (!isMemoryTight()) return
   const { setFlagsFromString } = await import('node:v8')
   setFlagsFromString('--heap-growing-percent=25')
   setFlagsFromString('--optimize-for-size')
+  // The two intermediate compilers emit machine code for every function that is merely warm. Hot
+  // functions are still optimized.
+  setFlagsFromString('--no-sparkplug')
+  setFlagsFromString('--no-maglev')
 }

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { readdir, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, isMemoryTight, toDpsError } from '../../base/index.js'
 import {
   type ChangedRange,
   corruptDatabase,
@@ -31,6 +31,11 @@ import { TableReader } from './table-reader.js'
 import { VerifiedTables } from './verified-tables.js'
 
 const NAME_DIGITS = 16
+/**
+ * LevelDB's smallest limit of open files, which applies if memory is tight. LevelDB maps each table
+ * that it has written or read, and the kernel charges a container about 10 kB for each mapping.
+ */
+const TIGHT_OPEN_FILES = 74
 
 interface Opened {
   db: LevelDb
@@ -138,6 +143,7 @@ export class Volume {
         maxFileSize: tableBytes,
         // Large chunks bypass the block cache, so a small cache is enough.
         cacheSize: 1024 * 1024,
+        ...(isMemoryTight() && { maxOpenFiles: TIGHT_OPEN_FILES }),
         createIfMissing,
       })
     await this.#switch(async () => {
