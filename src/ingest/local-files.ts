@@ -38,8 +38,8 @@ export interface LocalFilesComponents {
 export interface LocalFilesInit {
   chunking: Chunking
   /**
-   * The lease that protects the stored chunks. It is undefined if nothing is stored, in which case
-   * cached results are not used either.
+   * The lease that protects the stored chunks. It is undefined if nothing is stored here, in which
+   * case cached results are only used if there is `isKept`.
    */
   lease: Lease | undefined
   /** Reads every file, even unchanged ones. */
@@ -130,7 +130,7 @@ export class LocalFiles {
     options: AbortOptions,
   ): Promise<Map<LocalFile, Ingested>> {
     const { ingest, known } = this.#components
-    const { chunking, lease } = this.#init
+    const { chunking } = this.#init
     const readAtMs = Date.now()
     const contents = await smallReads.read(files)
     const read = files.filter((_, i) => contents[i] !== undefined)
@@ -139,9 +139,13 @@ export class LocalFiles {
       options,
     )
     const stored = new Map(read.map((file, i) => [file, ingested[i]!]))
-    if (lease === undefined) return stored
+    if (!this.#isCached) return stored
     for (const [file, result] of stored) known.add(file, chunking, result, readAtMs)
     return stored
+  }
+
+  get #isCached(): boolean {
+    return this.#init.lease !== undefined || this.#init.isKept !== undefined
   }
 
   async #known(
@@ -149,7 +153,7 @@ export class LocalFiles {
     options: AbortOptions,
   ): Promise<(Ingested | undefined)[]> {
     const { chunking, lease, forceRead, isKept } = this.#init
-    if (lease === undefined || forceRead || files.length === 0) return files.map(() => undefined)
+    if (!this.#isCached || forceRead || files.length === 0) return files.map(() => undefined)
     return await this.#components.known.find(files, chunking, { ...options, lease, isKept })
   }
 
@@ -161,7 +165,7 @@ export class LocalFiles {
     file: LocalFile & Partial<LocalEntry>,
     options: IngestOptions = {},
   ): Promise<{ ingested: Ingested; changed: boolean; isKnown: boolean }> {
-    const { chunking, lease, onKnown } = this.#init
+    const { chunking, onKnown } = this.#init
     const { ingest, known: knownFiles } = this.#components
     const stored = await file.storing?.()
     if (stored !== undefined) return { ingested: stored, changed: false, isKnown: false }
@@ -172,7 +176,7 @@ export class LocalFiles {
     }
     const readAtMs = Date.now()
     const { ingested, changed } = await readFile(ingest, file, options)
-    if (!changed && lease !== undefined) knownFiles.add(file, chunking, ingested, readAtMs)
+    if (!changed && this.#isCached) knownFiles.add(file, chunking, ingested, readAtMs)
     return { ingested, changed, isKnown: false }
   }
 }

@@ -34,7 +34,6 @@ import {
   toDpsError,
 } from '../base/index.js'
 import { cidOfBytes, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
-import type { SmallTree } from '../ingest/index.js'
 import {
   type Caller,
   type CommandOf,
@@ -432,11 +431,6 @@ export class Write {
     const { ended, newBytes, placesLater } = await stored.get(file)!
     this.#placesLater ||= placesLater
     return { cid, newBytes, end: async () => ended }
-  }
-
-  /** Stores files with {@link addBlocks}. */
-  addSmall(trees: readonly Pick<SmallTree, 'cid' | 'blocks'>[]): Promise<WrittenFile[]> {
-    return Promise.all(trees.map(({ cid, blocks }) => this.addBlocks(cid, blocks)))
   }
 
   /**

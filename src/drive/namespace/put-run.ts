@@ -2,8 +2,8 @@
  * Runs one attempt at putting a local file or folder into the namespace, and reports an event for
  * each entry.
  *
- * Folders, links, small files and files that the cluster already has go to the intake. Large files,
- * and a file that is put alone, go through a write. All of them form one change for `undo`. The
+ * Folders, links, small files and files that the cluster already has go to the intake. Large files
+ * go through a write. All of them form one change for `undo`. The
  * folder walk does not wait for each commit: entries are reported once they are committed.
  * The number of pending reports is bounded, so a slow consumer applies backpressure
  * to the walk.
@@ -96,7 +96,7 @@ const DRAFT_BYTES_MIN = 4 * EXTENT_BYTES
 const GROUP_BYTES = 2 * CODED_BYTES_MIN
 
 export interface PutRunComponents {
-  writes: Pick<Writes, 'begin' | 'putSmall' | 'readyForSmall' | 'nodes' | 'copiesOnline'>
+  writes: Pick<Writes, 'begin' | 'isKept' | 'putSmall' | 'readyForSmall' | 'nodes' | 'copiesOnline'>
   metadata: StateReader
   store: Pick<ChunkStore, 'put'>
   known: KnownFiles
@@ -148,7 +148,7 @@ type EntryReport = Omit<PutAdded, 'type' | 'version' | 'replaced'>
 export class PutRun {
   readonly progress: ProgressReporter
   readonly #init: PutRunInit
-  readonly #write: Write
+  #write: Write | undefined
   readonly #walker: FolderWalker
   readonly #reporting = new Set<Promise<void>>()
   readonly #files: LocalFiles
@@ -170,10 +170,11 @@ export class PutRun {
   #group = { number: 0, starts: [] as (() => void)[], sizeBytes: 0 }
   /** The lowest number of copies among all files stored so far. */
   #fewestCopies: number | undefined
-  /** Number of very large files being read. No group waits meanwhile, since it might take hours. */
-  #longReads = 0
+  /** Number of running calls of `#withoutGroups`. */
+  #pauses = 0
 
-  constructor(components: PutRunComponents, init: PutRunInit, write: Write) {
+  /** @param write may be undefined for a file that {@link isSmallFile} */
+  constructor(components: PutRunComponents, init: PutRunInit, write: Write | undefined) {
     const { chunking, push, options } = init
     this.#init = init
     this.#metadata = components.metadata
@@ -194,8 +195,8 @@ export class PutRun {
       },
       {
         chunking,
-        lease: write.lease,
-        isKept: (cid) => write.isKept(cid),
+        lease: write?.lease,
+        isKept: (cid) => this.#isKept(cid),
         forceRead: options.forceRead ?? false,
         onKnown: (bytes) => this.progress.skipped(bytes),
       },
@@ -203,21 +204,28 @@ export class PutRun {
   }
 
   /** Stores and commits a single file, unless an earlier attempt has already done so. */
-  onlyFile(local: LocalFile, at: Destination): Promise<void> {
+  async onlyFile(local: LocalFile, at: Destination): Promise<void> {
     const { view, since, options } = this.#init
     this.#path = at.path
     const { done, ...expected } = planAttempt(view, at, ownFile(local), { ...options, since })
     if (done !== undefined) return this.#skipped(done, at.path)
-    return this.#putLarge(local, at, (file) => {
-      const item = fileItem(file, at.place, attributesOf(local.stats), { ...options, ...expected })
-      return this.#commitOnly(item, file, at)
-    })
+    const itemOf = (file: Ingested) =>
+      fileItem(file, at.place, attributesOf(local.stats), { ...options, ...expected })
+    const commitLarge = async (file: Stored) => {
+      this.#isFinished = true
+      await this.#addedOnly(file, await this.#write!.commit(itemOf(file), file))
+    }
+    if (!isSmallFile(local)) return this.#putLarge(local, at, commitLarge)
+    await this.#components.writes.readyForSmall(this.#init, { signal: this.#init.signal })
+    const file = await this.#readSmall(local)
+    if ('end' in file) return commitLarge(file)
+    const outcome = this.#toIntake(itemOf(file), file.blocks)
+    this.#handOver()
+    await this.#addedOnly(file, await outcome)
   }
 
-  async #commitOnly(item: PutItem, file: Stored, at: Destination): Promise<void> {
-    this.#isFinished = true
-    const committed = await this.#write.commit(item, file)
-    this.#path = committed.path ?? at.path
+  async #addedOnly(file: FileFacts, committed: Committed): Promise<void> {
+    this.#path = committed.path ?? this.#path
     this.#countCopies(committed.copies)
     await this.#added(addedFile({ ...file, ...committed, path: this.#path }))
   }
@@ -328,36 +336,66 @@ export class PutRun {
     expected: ExpectedVersion,
     parent: Parent,
   ): Promise<void> {
-    const { options, signal } = this.#init
-    const { policy, attributes } = options
+    const { policy, attributes } = this.#init.options
     const itemOf = (file: Ingested) =>
       fileItem(file, at.place, attributesOf(local.stats), { policy, attributes, ...expected })
     const addLarge = async (file: Stored) => {
       // The write doesn't know what the intake has yet to commit.
       if (parent.group === this.#group.number) this.#handOver()
       await parent.made
-      const { outcome } = await this.#write.add(itemOf(file), file)
+      const { outcome } = await this.#write!.add(itemOf(file), file)
       await this.#report(outcome, fileReport(file, at.path), parent, { isLarge: true })
     }
     const { known } = local
     let file: Held
-    if (known !== undefined && (await this.#write.isKept(known.cid))) {
+    if (known !== undefined && (await this.#isKept(known.cid))) {
       this.progress.skipped(known.sizeBytes)
       file = { ...known, blocks: undefined }
     } else if (known !== undefined || local.stats.size > SMALL_BYTES) {
-      if (local.stats.size <= EXTENT_BYTES) return this.#putLarge(local, at, addLarge)
-      this.#longReads++
-      this.#handOver()
-      return this.#putLarge(local, at, addLarge).finally(() => this.#longReads--)
+      const putting = this.#putLarge(local, at, addLarge)
+      // A very large file might take hours.
+      return local.stats.size <= EXTENT_BYTES ? putting : this.#withoutGroups(putting)
     } else {
-      const sink = new SmallSink(async () => this.#write.beginFile())
-      const ingested = await this.#read(local, sink, signal)
-      // The file may have grown since it was listed.
-      const written = await (await sink.large)?.finish(ingested.cid, ingested.sizeBytes)
-      if (written !== undefined) return addLarge({ ...ingested, ...written })
-      file = { ...ingested, blocks: sink.blocks }
+      const read = await this.#readSmall(local)
+      if ('end' in read) return addLarge(read)
+      file = read
     }
     await this.#report(this.#toIntake(itemOf(file), file.blocks), fileReport(file, at.path), parent)
+  }
+
+  async #isKept(cid: Ingested['cid']): Promise<boolean> {
+    const { wanted, signal } = this.#init
+    const view = await this.#metadata.read({ stale: true, signal })
+    return await this.#components.writes.isKept(view, cid, wanted)
+  }
+
+  /** Reads a file into memory. If it has grown since it was listed, a write stores it instead. */
+  async #readSmall(local: LocalFile): Promise<Held | Stored> {
+    const { writes } = this.#components
+    const { signal } = this.#init
+    const sink = new SmallSink(async () => {
+      this.#write ??= await writes.begin(this.#init)
+      return this.#write.beginFile()
+    })
+    const { isKnown, ...file } = await this.#read(local, sink, signal)
+    if (isKnown) {
+      if (await this.#isKept(file.cid)) return { ...file, blocks: undefined }
+      // Only the local store has its chunks, and no lease protects them.
+      return this.#readSmall({ ...local, known: undefined } as LocalEntry)
+    }
+    const written = await (await sink.large)?.finish(file.cid, file.sizeBytes)
+    return written ? { ...file, ...written } : { ...file, blocks: sink.blocks }
+  }
+
+  /** Sends all entries straight to the intake until `work` has settled. */
+  async #withoutGroups(work: Promise<void> | undefined): Promise<void> {
+    this.#pauses++
+    this.#handOver()
+    try {
+      await work
+    } finally {
+      this.#pauses--
+    }
   }
 
   /** Adds an entry to the next group for the intake, and resolves once it is committed. */
@@ -371,7 +409,7 @@ export class PutRun {
     for (const { bytes } of blocks ?? []) group.sizeBytes += bytes.length
     const isFull = group.sizeBytes >= GROUP_BYTES || group.starts.length >= BUNDLE_ENTRIES
     // Only data is worth holding back, and whatever must stay in order with it.
-    const mayWait = group.sizeBytes > 0 && wanted.code !== undefined && this.#longReads === 0
+    const mayWait = group.sizeBytes > 0 && wanted.code !== undefined && this.#pauses === 0
     if (isFull || !mayWait) this.#handOver()
     return outcome
   }
@@ -441,10 +479,9 @@ export class PutRun {
   async #pace(told: Promise<void>): Promise<void> {
     const { signal } = this.#init
     this.#track(told)
-    if (this.#reporting.size >= REPORTS_AHEAD_MAX) {
-      this.#handOver()
-      await this.#reporting.values().next().value
-    }
+    // The oldest report may need an entry that hasn't joined a group yet.
+    if (this.#reporting.size >= REPORTS_AHEAD_MAX)
+      await this.#withoutGroups(this.#reporting.values().next().value)
     await this.#components.writes.readyForSmall(this.#init, { signal })
   }
 
@@ -460,10 +497,10 @@ export class PutRun {
   /** Waits until everything is committed, closes the transaction, and reports the summary. */
   async end(): Promise<void> {
     this.#handOver()
-    await this.#write.drain()
+    await this.#write?.drain()
     await Promise.all(this.#reporting)
     this.#init.signal.throwIfAborted()
-    if (!this.#isFinished) await this.#write.finish()
+    if (!this.#isFinished) await this.#write?.finish()
     if (this.#folder !== undefined) {
       const view = await this.#metadata.read({ stale: true })
       this.#path = pathAt(view, this.#folder) ?? this.#path
@@ -491,7 +528,7 @@ export class PutRun {
   close(): void {
     if (this.#reporting.size > 0) this.#init.stop(new DpsError('CANCELLED', 'the put has ended'))
     this.progress.end()
-    this.#write.close()
+    this.#write?.close()
   }
 
   /**
@@ -506,7 +543,7 @@ export class PutRun {
   ): Promise<void> {
     const { writes, drafts } = this.#components
     const { signal } = this.#init
-    const write = this.#write
+    const write = this.#write!
     const sizeBytes = Number(local.stats.size)
     // On a single node a draft gains nothing: a retry rereads the file anyway, and the local store
     // never writes a chunk twice.
@@ -529,7 +566,7 @@ export class PutRun {
     const { isKnown, ...ingested } = await this.#read(file, sink, signal)
     const { cid, sizeBytes } = ingested
     const written = await (isKnown
-      ? this.#write.addStored(cid, sizeBytes)
+      ? this.#write!.addStored(cid, sizeBytes)
       : sink.finish(cid, sizeBytes))
     return { ...ingested, ...written, ...(isKnown && { newBytes: 0 }) }
   }
@@ -576,6 +613,11 @@ export class PutRun {
   #notice(code: string, message: string, path: string): void {
     this.#init.push({ type: 'notice', code, message, path })
   }
+}
+
+/** Checks whether a source is a file for the intake. */
+export function isSmallFile({ stats }: LocalFile): boolean {
+  return stats.isFile() && stats.size <= SMALL_BYTES
 }
 
 const FOLDER = { kind: 'directory' as const }

@@ -31,7 +31,7 @@ import type { CallOptions } from '../../read/index.js'
 import { copiesOfPut, repeatIfGone, SharedChange } from '../../write/index.js'
 import { destinationOf, folderDestinationOf } from './paths.js'
 import { fileItem, type PutFileComponents, type PutFileResult, putFile } from './put-file.js'
-import { addedFile, copiesSummary, PutRun, type PutRunComponents } from './put-run.js'
+import { addedFile, copiesSummary, isSmallFile, PutRun, type PutRunComponents } from './put-run.js'
 import { allowanceAt, checkQuota } from './quotas.js'
 import { planAttempt, startIndexOf } from './repeated-put.js'
 import type { PutEvent, PutFileOptions, PutOptions, RepeatedPut } from './types.js'
@@ -83,7 +83,8 @@ export function putPath(
         stop,
         ...requestIdsOf(call),
       }
-      run = new PutRun(components, { ...init, view, since }, await components.writes.begin(init))
+      const write = isSmallFile(file) ? undefined : await components.writes.begin(init)
+      run = new PutRun(components, { ...init, view, since }, write)
       if (options.total) run.progress.expect([file])
       await (file.stats.isDirectory() ? run.folder(file, at) : run.onlyFile(file, at))
       await run.end()
