@@ -12,7 +12,7 @@ import {
 } from './transaction.js'
 
 /** Idle time, in milliseconds, after which a burst is considered finished. */
-const PAUSE_MS = 100
+const PAUSE_MS = 250
 /**
  * Number of consecutive bundles that still get their own transactions, because closing a shared
  * one costs an extra command.
@@ -66,19 +66,20 @@ export class IntakeTransactions {
   }
 
   /**
-   * Runs `work` for a bundle of this many bytes. Its own transaction is abandoned afterwards, unless
+   * Runs `work` for a bundle of this size. Its own transaction is abandoned afterwards, unless
    * `work` has ended it.
    *
    * @throws UNAVAILABLE if there is no leader; the errors of `work`
    */
   async run(
-    bytes: number,
+    { bytes, commands }: { bytes: number; commands: number },
     signal: AbortSignal,
     work: (use: BundleTransaction) => Promise<void>,
   ): Promise<void> {
     this.#running++
     try {
-      const isBurst = ++this.#series > UNSHARED_BUNDLES || this.#running > 1
+      // Several commands can't close their transaction, so they lose nothing by sharing one.
+      const isBurst = ++this.#series > UNSHARED_BUNDLES || this.#running > 1 || commands > 1
       if (isBurst && bytes <= BYTES_MAX / 2) return await this.#runShared(bytes, signal, work)
       const transaction = await this.#transactions.open(PUT_PURPOSE, signal)
       await work({ transaction, isShared: false, isFirst: true }).finally(() =>
@@ -105,10 +106,10 @@ export class IntakeTransactions {
   ): Promise<void> {
     const shared = this.#join(bytes)
     try {
-      if (shared.transaction === undefined) await raceSignal(shared.opening, signal)
+      const transaction = shared.transaction ?? (await raceSignal(shared.opening, signal))
       const isFirst = shared.transaction === undefined
-      shared.transaction ??= await shared.opening
-      await work({ transaction: shared.transaction, isShared: true, isFirst })
+      shared.transaction = transaction
+      await work({ transaction, isShared: true, isFirst })
     } catch (error) {
       if (this.#current === shared) this.#current = undefined
       throw error

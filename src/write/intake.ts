@@ -1,13 +1,15 @@
 /**
  * The intake for small files. Whatever arrives at about the same time, from any protocol and caller,
- * shares the flushes of the disks and of the Raft log. There is no timer:
+ * shares the flushes of the disks and of the Raft log:
  *
  * 1. An entry starts a bundle at once, unless a bundle of its storage policy is being stored. It then
  *    joins the next one, which starts when that one is durable, or earlier if it is full.
  * 2. A bundle that is not full lets the next one catch up, if there is one, and both are committed in
  *    the same turn of the event loop. Clients that wait for their responses thereby fall into step.
  *    They would otherwise form two groups that alternate forever, and pay for each flush twice.
- * 3. A command has one caller and one number for `undo`, so a bundle needs one for each caller and
+ * 3. When such clients return, the first waits for the others, but no longer than a bundle of its own
+ *    would take. This is the only timer, and a client that is alone never starts it.
+ * 4. A command has one caller and one number for `undo`, so a bundle needs one for each caller and
  *    change. Commands that are proposed together share a flush of the log.
  *
  * See docs/internals/writing-and-reading.md#the-intake-for-small-files.
@@ -58,6 +60,19 @@ const BUNDLES_AT_ONCE = 4
 export const BUNDLE_ENTRIES = PUT_ITEMS_MAX / 2
 /** Encoded size of the entries at which a bundle is full. The rest of a command is for the holders. */
 const BUNDLE_ITEM_BYTES = PUT_BYTES_MAX / 2
+
+/** Limits for waiting until a group of clients has returned. See {@link Wave}. */
+const WAVE = {
+  /** More clients than this keep the disks busy anyway, and are faster in several groups. */
+  clientsMax: 16,
+  /** If a bundle is stored faster than this, its flush is not worth saving. */
+  waitMsMin: 8,
+  waitMsMax: 200,
+  /** Time after their responses within which the clients are expected back. */
+  lifeMs: 1000,
+}
+/** A version that no entry ever has. The cluster rejects an item that expects it. */
+const IMPOSSIBLE_VERSION = Number.MAX_SAFE_INTEGER
 
 /** An entry for the intake: a file of at most `SMALL_BYTES`, a folder or a symbolic link. */
 export interface SmallPut extends RequestIds {
@@ -153,6 +168,18 @@ interface Lane {
   /** For each change, the end of its latest command that has folders. */
   folders: WeakMap<SharedChange, Promise<void>>
   isScheduled: boolean
+  /** Set while the next bundle waits for the rest of a wave. */
+  timer?: NodeJS.Timeout | undefined
+}
+
+/** Clients whose files were just committed together, and who will probably send their next ones. */
+interface Wave {
+  /** The key of their lane. */
+  key: string
+  clients: number
+  /** How long it took to store their last bundle. */
+  storeMs: number
+  endedMs: number
 }
 
 interface Load {
@@ -187,6 +214,7 @@ export class Intake {
   readonly #shares = new Map<unknown, Share>()
   /** The entries of each signal. A listener for each would take quadratic time in an import. */
   readonly #watched = new Map<AbortSignal, Set<Entry>>()
+  #wave: Wave | undefined
 
   /** @param memoryBytes the budget for the files that have entered and are not committed yet */
   constructor(components: IntakeComponents, memoryBytes: number) {
@@ -199,8 +227,8 @@ export class Intake {
    * Stores and commits an entry, and resolves once both are durable. An entry is committed after the
    * folders that were put earlier with the same `wanted` and the same `SharedChange`.
    *
-   * @param options.signal affects no other entry. This one may still be committed if it has already
-   *   left the queue
+   * @param options.signal affects no other entry. This one may still be committed if its command
+   *   has already been sent
    * @throws the error with which the entry was rejected (see {@link isEntryRejected});
    *   RESOURCE_EXHAUSTED if there is not enough free space; UNAVAILABLE without a quorum, or if too
    *   few copies could be stored
@@ -209,6 +237,8 @@ export class Intake {
     const { item, blocks, caller } = put
     const cid = blocks && item.content.kind === 'file' && cidOfBytes(item.content.fileId)
     const sizeBytes = bytesOf(blocks ?? [])
+    if (cid && (put.wanted === undefined || sizeBytes === 0))
+      throw new DpsError('INTERNAL', 'a small file has no storage policy or no manifest')
     const facts = {
       put,
       file: cid ? { cid, blocks, item } : undefined,
@@ -329,6 +359,9 @@ export class Intake {
 
   #startBundles(lane: Lane): void {
     const { waiting, storing, bundles } = lane
+    if (this.#awaitsWave(lane)) return
+    clearTimeout(lane.timer)
+    lane.timer = undefined
     while (!waiting.isEmpty && storing.size < (this.#isFull(lane.load) ? BUNDLES_AT_ONCE : 1)) {
       const bundle = this.#nextBundle(lane)
       bundles.add(bundle)
@@ -336,6 +369,26 @@ export class Intake {
       void this.#run(lane, bundle)
     }
     if (waiting.isEmpty && bundles.size === 0 && !lane.isScheduled) this.#lanes.delete(lane.key)
+  }
+
+  /** Checks whether an idle lane should wait for more clients, and if so, limits that wait. */
+  #awaitsWave(lane: Lane): boolean {
+    const { key, load, bundles, waiting } = lane
+    const wave = this.#wave
+    if (wave?.key !== key || bundles.size > 0 || waiting.isEmpty || this.#isFull(load)) return false
+    if (load.entries >= wave.clients || performance.now() - wave.endedMs > WAVE.lifeMs) return false
+    const giveUp = () => {
+      this.#wave = undefined
+      this.#startBundles(lane)
+    }
+    lane.timer ??= setTimeout(giveUp, Math.min(wave.storeMs, WAVE.waitMsMax))
+    return true
+  }
+
+  #noteWave(wave: Omit<Wave, 'endedMs'>): void {
+    if (wave.clients <= WAVE.clientsMax && wave.storeMs >= WAVE.waitMsMin)
+      this.#wave = { ...wave, endedMs: performance.now() }
+    else if (this.#wave?.key === wave.key) this.#wave = undefined
   }
 
   #nextBundle(lane: Lane): Bundle {
@@ -368,15 +421,20 @@ export class Intake {
   async #run(lane: Lane, bundle: Bundle): Promise<void> {
     const { signal } = bundle.controller
     try {
-      await this.#transactions.run(bundle.sizeBytes, signal, async (use) => {
+      const size = { bytes: bundle.sizeBytes, commands: bundle.commands.length }
+      await this.#transactions.run(size, signal, async (use) => {
+        const startMs = performance.now()
         const files = await this.#store(lane, bundle, use)
+        const storeMs = performance.now() - startMs
         this.#endStoring(lane, bundle)
         const [next] = lane.storing
         if (next !== undefined && !next.isFull && !bundle.isFull && !bundle.isAwaited) {
           next.isAwaited = true
           await raceSignal(next.stored.promise, signal)
         }
+        const clients = clientsOf(lane)
         await this.#commitAll(bundle, use, files)
+        this.#noteWave({ key: lane.key, clients, storeMs })
       })
     } catch (error) {
       for (const { failed } of bundle.entries) failed(error)
@@ -409,9 +467,12 @@ export class Intake {
     })
     const ids = sharedRequestIds(bundle.entries.map(({ put }) => put))
     const copies = new Copies(components, { leases, wanted, ids, signal })
+    // A silent holder must not delay a shutdown.
+    signal.addEventListener('abort', () => copies.close())
     try {
       const commands = bundle.commands.map(filesOf)
       const results = await storeBundle(copies, components, commands, filesBefore(bundles, bundle))
+      signal.throwIfAborted()
       for (const entry of bundle.entries) {
         const file = entry.file && (await results.get(entry.file)!.catch(entry.failed))
         if (file) stored.set(entry, file)
@@ -473,6 +534,7 @@ export class Intake {
     for (const [at, entry] of entries.entries()) {
       const outcome = outcomes[at]!
       if (outcome instanceof DpsError) {
+        if (isAborted(entry)) continue
         rejections.add(outcome)
         entry.failed(outcome)
       } else {
@@ -494,6 +556,12 @@ function newLane(key: string, wanted: WantedCopies | undefined): Lane {
     folders: new WeakMap(),
     isScheduled: false,
   }
+}
+
+/** Counts those who wait for a lane's bundles. All entries of a `SharedChange` are from one client. */
+function clientsOf({ bundles }: Lane): number {
+  const entries = [...bundles].flatMap((bundle) => bundle.entries)
+  return new Set(entries.map((entry) => sharedChangeOf(entry.put) ?? entry)).size
 }
 
 function dequeue(entry: Entry): void {
@@ -548,7 +616,7 @@ function inOrder({ folders }: Lane, entries: Entry[]): Command {
   return { entries, after, ended }
 }
 
-/** Returns the entries of a command that are stored and still wanted. */
+/** Returns the entries of a command that are stored, without the aborted ones that can be omitted. */
 function committable(entries: readonly Entry[], files: ReadonlyMap<Entry, StoredFile>): Entry[] {
   const stored = entries.filter((entry) => entry.file === undefined || files.has(entry))
   if (stored.every(isAborted)) return []
@@ -556,7 +624,12 @@ function committable(entries: readonly Entry[], files: ReadonlyMap<Entry, Stored
   return stored.filter((entry) => !isAborted(entry) || files.get(entry)?.ended.isBundle)
 }
 
-function storedEntry({ put: { item }, file }: Entry, stored: StoredFile | undefined): StoredEntry {
+function storedEntry(entry: Entry, stored: StoredFile | undefined): StoredEntry {
+  const { file, put } = entry
+  // Its caller has seen it fail, and may have written the same path again since.
+  const item = isAborted(entry)
+    ? { ...put.item, expected: IMPOSSIBLE_VERSION, parents: false }
+    : put.item
   if (item.content.kind !== 'file') return { item, file: undefined }
   return { item, file: file ?? { cid: cidOfBytes(item.content.fileId) }, ended: stored?.ended }
 }

@@ -225,7 +225,7 @@ describe('a series of small objects', () => {
   test('closes its transaction when idle', async () => {
     const { placementSync, open } = await startSeries()
     expect(await open()).toHaveLength(1)
-    vi.advanceTimersByTime(100)
+    vi.advanceTimersByTime(250)
     await placementSync.settled()
     expect(await open()).toEqual([])
   })
