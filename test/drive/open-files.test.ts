@@ -56,7 +56,9 @@ test('open files: small files that are closed together reach the intake from mem
   vi.useFakeTimers({ toFake: ['setTimeout', 'Date'] })
   onTestFinished(() => void vi.useRealTimers())
   const closed = Promise.all(handles.map((handle) => editing.close(handle)))
-  await vi.advanceTimersByTimeAsync(100)
+  // Unlike real timers, those of `advanceTimersByTimeAsync` fire in separate turns of the event loop.
+  for (let n = 0; n < 20; n++) await new Promise(setImmediate)
+  vi.advanceTimersByTime(100)
   vi.useRealTimers()
   await closed
   expect(putSmall).toHaveBeenCalledTimes(bodies.length)

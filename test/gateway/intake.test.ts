@@ -13,9 +13,12 @@ import { tempDir } from '../support/temp.js'
 
 test.for([1000, 3e6])('every entrance uses the intake for a file of %d bytes', async (size) => {
   const { client, node } = await startPeer('a')
-  await client.namespace.mkdir({ path: '/in' })
-  const { entry } = await client.namespace.statPath({ path: '/in' })
-  const s3 = new S3Client({ ...(await client.s3.createKey({})), endpoint: node.api.url })
+  await client.namespace.mkdir({ path: '/inbox' })
+  const { entry } = await client.namespace.statPath({ path: '/inbox' })
+  const s3 = new S3Client({
+    ...(await client.s3.createKey({ path: '/inbox' })),
+    endpoint: node.api.url,
+  })
   const send = (method: string, path: string, body?: Buffer, headers = {}) =>
     fetch(new URL(path, node.api.url), {
       method,
@@ -60,8 +63,8 @@ test.for([1000, 3e6])('every entrance uses the intake for a file of %d bytes', a
   for (const [at, [name, put]] of Object.entries(entrances).entries()) {
     vi.clearAllMocks()
     const body = randomBytes(size, at + 1)
-    await put(`/in/${name}`, body)
-    const stored = Buffer.concat(await collect((await client.downloadPath(`/in/${name}`)).body))
+    await put(`/inbox/${name}`, body)
+    const stored = Buffer.concat(await collect((await client.downloadPath(`/inbox/${name}`)).body))
     expect(stored.equals(body), name).toBe(true)
     const calls = [putSmall.mock.calls, begin.mock.calls, execute.mock.calls.filter(isPutOfFile)]
     expect(
