@@ -76,7 +76,7 @@ test('pin process: new stores start side by side, with one process each', async 
   expect(spawned).toHaveLength(2)
 })
 
-test('pin process: it shares one sequence with the host, also after a restart', async () => {
+test('pin process: it shares one sequence with the host, even after a restart', async () => {
   const before = await host()
   const { store } = await before.open()
   const { chunks } = before.disks
