@@ -115,6 +115,17 @@ test.each([1, 5 * MIB])(
   },
 )
 
+test.each([undefined, 'a'.repeat(32)])(
+  'a cut-off first request of a file with several parts is kept only with a chosen ID: %s',
+  async (id) => {
+    const { uploads, namespace } = await (await NamespaceWorld.create()).start()
+    const init = { path: '/x', sizeBytes: 65 * MIB, ...(id && { id }) }
+    await expect(uploads.createWith(init, sent(randomBytes(MIB), lost))).rejects.toBe(lost)
+    expect((await namespace.stat('/.s3-uploads')).entries).toBe(id ? 1 : 0)
+    if (id) expect(await uploads.state(id)).toMatchObject({ storedBytes: MIB })
+  },
+)
+
 test('a first request that hangs is taken over by the next one', async () => {
   const { uploads } = await (await NamespaceWorld.create()).start()
   let first: Promise<unknown> | undefined

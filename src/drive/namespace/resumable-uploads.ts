@@ -187,8 +187,7 @@ export class ResumableUploads {
     source: AsyncIterable<Uint8Array>,
     { mayRead = false, ...options }: AppendOptions & { mayRead?: boolean } = {},
   ): Promise<UploadState> {
-    if (init.sizeBytes > PART_BYTES)
-      return this.append((await this.create(init, options)).id, 0, source, options)
+    if (init.sizeBytes > PART_BYTES) return this.#createInParts(init, source, options)
     const { checksum, ...call } = options
     const { id, view, file, path, partPolicy, begin } = await this.#plan(init, call)
     const { sizeBytes, version: expected } = init
@@ -237,6 +236,22 @@ export class ResumableUploads {
     }
     this.#starting.set(id, path)
     return this.#requests.run(id, receive).finally(() => this.#starting.delete(id))
+  }
+
+  async #createInParts(
+    init: NewUpload,
+    source: AsyncIterable<Uint8Array>,
+    options: AppendOptions,
+  ): Promise<UploadState> {
+    const { id } = await this.create(init, options)
+    try {
+      return await this.append(id, 0, source, options)
+    } catch (error) {
+      // The sender will never learn the ID, so the parts would only block its quota. If they can't
+      // be removed, they expire.
+      if (init.id === undefined) await this.remove(id, { caller: options.caller }).catch(() => {})
+      throw error
+    }
   }
 
   /** Checks a new upload, except for its version. `begin` creates its part folder. */
