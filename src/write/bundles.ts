@@ -100,7 +100,7 @@ export async function storeBundle(
   }
   const copyAll = async (files: readonly BundledFile[]) => {
     const sized = files.map((file) => ({ file, sizeBytes: bytesOf(file.blocks) }))
-    // A silent holder is only replaced if its extent is small.
+    // A holder acknowledges a run of this size without a separate request to flush it.
     for await (const run of runs(sized, SMALL_BYTES)) {
       const some = run.map(({ file }) => file)
       note(some, copy(copies, some))
@@ -196,7 +196,8 @@ async function copy(
   needsOwn = false,
 ): Promise<StoredExtent> {
   const { signal } = all.init
-  const copies = all.beginOwn([], { needsOwn })
+  // Other files wait for this bundle, so it must not wait for a silent holder.
+  const copies = all.beginOwn([], { needsOwn, isSmall: true })
   try {
     const added = await copies.add(blocksOf(files), { isLast: true })
     const [holders] = await Promise.all([

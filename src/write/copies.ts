@@ -125,6 +125,8 @@ interface ExtentCopiesInit {
   code?: ErasureCode
   /** See {@link Copies.beginCoded}. */
   isAttempt?: boolean
+  /** See {@link Copies.beginOwn}. */
+  isSmall?: boolean
   onBytes?(bytes: number): void
 }
 
@@ -168,8 +170,12 @@ export class Copies {
    * @param having peer ids of nodes that already have most of the blocks. They are preferred if
    *   they can accept new files
    * @param options.needsOwn makes a witness keep a copy too, which saves sending those blocks
+   * @param options.isSmall has a silent holder replaced, whatever the size of the extent
    */
-  beginOwn(having: readonly string[] = [], { needsOwn = false } = {}): ExtentCopies {
+  beginOwn(
+    having: readonly string[] = [],
+    { needsOwn = false, isSmall = false } = {},
+  ): ExtentCopies {
     const { holderChoice, peerId: self } = this.components
     const group = holderChoice.next(this.init.wanted)
     const near = having.filter((peerId) => peerId !== self && holderChoice.isGood(peerId))
@@ -180,7 +186,7 @@ export class Copies {
     const { isWhole = false } = this.init.wanted
     const used = holders.filter(({ isUsed }) => isUsed).length
     const isOwn = !isSelfWitness || needsOwn || isWhole || used < 2
-    return this.#copiesAt(holders, { isOwn, isSelfCounted, onBytes })
+    return this.#copiesAt(holders, { isOwn, isSelfCounted, isSmall, onBytes })
   }
 
   /**
@@ -453,6 +459,7 @@ export class ExtentCopies {
   /** The links to the spare nodes that were tried as replacements. */
   readonly #spares: HolderLink[] = []
   readonly #isSelfCounted: boolean
+  readonly #isSmall: boolean
   readonly #onBytes: ExtentCopiesInit['onBytes']
   /** Number of unacknowledged messages per holder. */
   readonly #waiting = new Map<HolderLink, number>()
@@ -485,6 +492,7 @@ export class ExtentCopies {
     this.code = code
     this.isAttempt = init.isAttempt ?? false
     this.#isSelfCounted = isSelfCounted
+    this.#isSmall = init.isSmall ?? false
     this.linksNeeded = write.init.wanted.copiesMin + (code?.data ?? 1) - (isSelfCounted ? 2 : 1)
     this.#onBytes = onBytes
     this.#unsynced = new Map(links.map((link) => [link, nothingYet()]))
@@ -523,7 +531,8 @@ export class ExtentCopies {
   get isResendable(): boolean {
     if (this.isAttempt) return true
     const others = this.#live().filter(({ isDropped }) => !isDropped).length - 1
-    return this.#addedBytes <= SYNCED_BYTES_MAX && !this.code && (this.isOwn || others > 0)
+    const isSmall = this.#isSmall || this.#addedBytes <= SYNCED_BYTES_MAX
+    return isSmall && !this.code && (this.isOwn || others > 0)
   }
 
   /** Checks whether the extent would fall below `copiesMin` without this holder. */

@@ -28,6 +28,14 @@ const GROWING_SHARE = 1 / 8
  */
 const EXTENT_BYTES_MIN = EXTENT_BYTES / 16
 
+/**
+ * Returns how many bytes this node may keep under leases that it can't release yet.
+ * @param roomBytes see {@link ExtentLeasesInit.roomBytes}
+ */
+export function uncommittedBytesMax(roomBytes = Number.POSITIVE_INFINITY): number {
+  return GROWING_SHARE * roomBytes
+}
+
 export interface ExtentLeasesComponents {
   metadata: Pick<MetadataClient, 'read'>
   placementSync: Pick<LocalPlacements, 'release'>
@@ -91,8 +99,8 @@ export class ExtentLeases {
 
   /** The size, in bytes, at which an extent is currently considered full. */
   get extentBytes(): number {
-    const { roomBytes = Number.POSITIVE_INFINITY } = this.#init
-    const share = (GROWING_SHARE * roomBytes) / Math.max(1, this.#components.growing.size)
+    const share =
+      uncommittedBytesMax(this.#init.roomBytes) / Math.max(1, this.#components.growing.size)
     return Math.max(EXTENT_BYTES_MIN, Math.min(EXTENT_BYTES, share))
   }
 

@@ -18,7 +18,7 @@ import type { NewChunk } from '../store/index.js'
 import { withOwnBytes } from './blocks.js'
 import type { ExtentCopies } from './copies.js'
 
-/** Maximum size, in bytes, of a small file. Such files go through the `Intake`. */
+/** Maximum size, in bytes, of a file that the `Intake` takes without a `Reservation`. */
 export const SMALL_BYTES = 4 * 1024 * 1024
 /**
  * Maximum ratio of erasure-coded size to replicated size. Above it, erasure coding saves too little

@@ -1,6 +1,6 @@
 /**
- * The transactions of the intake. A burst of tiny bundles shares one, which saves state rows on every
- * node and a lease on each holder. An open transaction prevents its holders from collecting new
+ * The transactions of the intake. A burst of bundles shares one, which saves state rows on every
+ * node, and on each holder the flush of a lease. An open transaction prevents its holders from collecting new
  * garbage, so a shared transaction is kept short-lived.
  */
 import { raceSignal } from '../base/index.js'
@@ -21,10 +21,10 @@ const UNSHARED_BUNDLES = 8
 /** Maximum age at which a shared transaction still accepts new bundles. */
 const AGE_MS_MAX = 3000
 /**
- * Maximum total size, in bytes, of the bundles in one shared transaction. Holders delay their write
- * barriers for transactions above 5 MiB.
+ * Maximum total size, in bytes, of a shared transaction that a tiny bundle joins. Holders delay their
+ * write barriers for transactions above 5 MiB.
  */
-const BYTES_MAX = 4 * 1024 * 1024
+const TINY_BYTES_MAX = 4 * 1024 * 1024
 
 interface Shared {
   opening: Promise<WriteTransaction>
@@ -50,6 +50,7 @@ export interface BundleTransaction {
 export class IntakeTransactions {
   readonly #transactions: Pick<WriteTransactions, 'open'>
   readonly #metadata: TransactionComponents['metadata']
+  readonly #bytesMax: () => number
   /** The transaction that the next bundle may join. */
   #current: Shared | undefined
   /** Number of bundles in the current burst. `#running` counts those that have not finished. */
@@ -57,10 +58,13 @@ export class IntakeTransactions {
   #running = 0
   #pause: NodeJS.Timeout | undefined
 
+  /** @param bytesMax returns the maximum total size of a shared transaction with larger bundles */
   constructor(
     transactions: Pick<WriteTransactions, 'open'>,
     metadata: TransactionComponents['metadata'],
+    bytesMax: () => number,
   ) {
+    this.#bytesMax = bytesMax
     this.#transactions = transactions
     this.#metadata = metadata
   }
@@ -80,7 +84,8 @@ export class IntakeTransactions {
     try {
       // Several commands can't close their transaction, so they lose nothing by sharing one.
       const isBurst = ++this.#series > UNSHARED_BUNDLES || this.#running > 1 || commands > 1
-      if (isBurst && bytes <= BYTES_MAX / 2) return await this.#runShared(bytes, signal, work)
+      if (isBurst && bytes <= this.#limitFor(bytes) / 2)
+        return await this.#runShared(bytes, signal, work)
       const transaction = await this.#transactions.open(PUT_PURPOSE, signal)
       await work({ transaction, isShared: false, isFirst: true }).finally(() =>
         transaction.abandon(),
@@ -119,11 +124,17 @@ export class IntakeTransactions {
     }
   }
 
+  /** Returns the maximum size of a shared transaction that a bundle of this size joins. */
+  #limitFor(bytes: number): number {
+    return bytes <= TINY_BYTES_MAX / 2 ? TINY_BYTES_MAX : this.#bytesMax()
+  }
+
   #join(bytes: number): Shared {
     const { clusterId, leader } = this.#metadata.status()
     const nowMs = performance.now()
     const last = this.#current
-    const isSpent = last && (nowMs - last.openedMs > AGE_MS_MAX || last.bytes + bytes > BYTES_MAX)
+    const isSpent =
+      last && (nowMs - last.openedMs > AGE_MS_MAX || last.bytes + bytes > this.#limitFor(bytes))
     // Without a quorum, a put should fail before it sends any data.
     if (isSpent || last?.clusterId !== clusterId || leader === undefined) this.retire()
     this.#current ??= {

@@ -20,6 +20,7 @@ import { cidOfBytes } from '../content/index.js'
 import {
   type Caller,
   callerKey,
+  EXTENT_BYTES,
   PUT_BYTES_MAX,
   PUT_ITEMS_MAX,
   type PutItem,
@@ -35,8 +36,10 @@ import {
   storeBundle,
 } from './bundles.js'
 import { Copies, type CopiesComponents } from './copies.js'
-import { ExtentLeases, type ExtentLeasesComponents } from './extent-leases.js'
+import { ExtentLeases, type ExtentLeasesComponents, uncommittedBytesMax } from './extent-leases.js'
+import { SMALL_BYTES } from './extent-writer.js'
 import { FairQueue } from './fair-queue.js'
+import type { HolderChoice } from './holder-choice.js'
 import { type BundleTransaction, IntakeTransactions } from './intake-transactions.js'
 import {
   type Committed,
@@ -74,7 +77,10 @@ const WAVE = {
 /** A version that no entry ever has. The cluster rejects an item that expects it. */
 const IMPOSSIBLE_VERSION = Number.MAX_SAFE_INTEGER
 
-/** An entry for the intake: a file of at most `SMALL_BYTES`, a folder or a symbolic link. */
+/**
+ * An entry for the intake: a folder, a symbolic link, or a file that fits into `SMALL_BYTES` or into
+ * its {@link Reservation}.
+ */
 export interface SmallPut extends RequestIds {
   item: PutItem
   /**
@@ -109,11 +115,22 @@ export interface SmallPutResult extends Committed {
   newBytes: number
 }
 
+/** Memory for a file that is still arriving. See {@link Intake.reserve}. */
+export interface Reservation {
+  /** Returns whether the file may stay in memory at this size, which exceeds `SMALL_BYTES`. */
+  growTo(sizeBytes: number): boolean
+  /** Returns the memory to the intake. Idempotent. */
+  release(): void
+}
+
 export type IntakeComponents = PutCommandComponents &
   CopiesComponents &
   ExtentLeasesComponents &
   BundleComponents &
-  Pick<TransactionComponents, 'metadata'> & { transactions: Pick<WriteTransactions, 'open'> }
+  Pick<TransactionComponents, 'metadata'> & {
+    transactions: Pick<WriteTransactions, 'open'>
+    holderChoice: Pick<HolderChoice, 'smallestCapacityBytes'>
+  }
 
 interface Entry {
   put: SmallPut
@@ -215,12 +232,17 @@ export class Intake {
   /** The entries of each signal. A listener for each would take quadratic time in an import. */
   readonly #watched = new Map<AbortSignal, Set<Entry>>()
   #wave: Wave | undefined
+  /** The memory used by all entries, and by all reservations. */
+  #enteredBytes = 0
+  #reservedBytes = 0
 
   /** @param memoryBytes the budget for the files that have entered and are not committed yet */
   constructor(components: IntakeComponents, memoryBytes: number) {
     this.#components = components
     this.#memoryBytes = memoryBytes
-    this.#transactions = new IntakeTransactions(components.transactions, components.metadata)
+    this.#transactions = new IntakeTransactions(components.transactions, components.metadata, () =>
+      Math.min(EXTENT_BYTES, this.#diskBytes),
+    )
   }
 
   /**
@@ -283,13 +305,42 @@ export class Intake {
     await raceSignal(promise, signal).finally(() => share.waiting.delete(resolve))
   }
 
+  /**
+   * Lets a file above `SMALL_BYTES`, such as a photo, stay in memory until it is complete and can
+   * enter, provided that it is no larger than a full bundle and the memory is free. Nobody waits for
+   * a reservation, and together they get at most half of the memory, so slow senders block nobody.
+   */
+  reserve(): Reservation {
+    let ownBytes = 0
+    const resize = (bytes: number) => {
+      this.#reservedBytes += bytes - ownBytes
+      ownBytes = bytes
+    }
+    const growTo = (sizeBytes: number) => {
+      const totalBytes = Math.min(this.#memoryBytes, this.#diskBytes)
+      // Like any small file, the first bytes count only once they enter.
+      const bytes = sizeBytes - SMALL_BYTES
+      const reservedBytes = this.#reservedBytes - ownBytes + bytes
+      const fits =
+        sizeBytes <= Math.min(totalBytes, EXTENT_BYTES) / BUNDLES_AT_ONCE &&
+        reservedBytes <= Math.min(totalBytes / 2, totalBytes - this.#enteredBytes)
+      if (fits) resize(bytes)
+      return fits
+    }
+    return { growTo, release: () => resize(0) }
+  }
+
   /** Closes the shared transaction, if there is one, as soon as its bundles are committed. */
   endTransaction(): void {
     this.#transactions.retire()
   }
 
+  get #diskBytes(): number {
+    return uncommittedBytesMax(this.#components.holderChoice.smallestCapacityBytes())
+  }
+
   #fits({ sizeBytes }: Share): boolean {
-    return sizeBytes * this.#shares.size < this.#memoryBytes
+    return sizeBytes * this.#shares.size < this.#memoryBytes - this.#reservedBytes
   }
 
   #use(put: SmallPut, moreBytes: number): void {
@@ -297,6 +348,7 @@ export class Intake {
     const sender = senderOf(put)
     const share = this.#shares.get(sender) ?? { sizeBytes: 0, waiting: new Set() }
     share.sizeBytes += moreBytes
+    this.#enteredBytes += moreBytes
     if (share.sizeBytes === 0) this.#shares.delete(sender)
     else this.#shares.set(sender, share)
     if (this.#fits(share)) for (const resume of share.waiting) resume()

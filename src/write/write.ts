@@ -61,7 +61,7 @@ import { ExtentLeases } from './extent-leases.js'
 import { ExtentWriter, type ExtentWriterInit, endedOf, SMALL_BYTES } from './extent-writer.js'
 import { FileWriter, type SharingOptions } from './file-writer.js'
 import { type ClusterNode, HolderChoice } from './holder-choice.js'
-import { Intake, type SmallPut, type SmallPutResult } from './intake.js'
+import { Intake, type Reservation, type SmallPut, type SmallPutResult } from './intake.js'
 import type { Committed } from './put-command.js'
 import type { SharedChange } from './shared-change.js'
 import {
@@ -278,6 +278,11 @@ export class Writes {
     options: AbortOptions = {},
   ): Promise<void> {
     return this.#intake.ready(from, options)
+  }
+
+  /** Starts a reservation of memory for a file that is arriving. See {@link Intake.reserve}. */
+  reserveForSmall(): Reservation {
+    return this.#intake.reserve()
   }
 
   /** Closes the intake's transaction as soon as possible, so that it doesn't block garbage collection. */

@@ -130,7 +130,7 @@ describe('put: copies on other nodes', () => {
       if (peerId === 'n1') calls.push('sync')
       else throw new DpsError('DATA_LOSS', 'it has restarted')
     }
-    const { cid, copies } = await put(node, '/large', randomBytes(13 * MIB, 2))
+    const { cid, copies } = await put(node, '/large', randomBytes(21 * MIB, 2))
     expect(calls.join(' ')).toMatch(/^(synced )+(later )+sync$/)
     expect(copies).toBe(2)
     expect(holdersOf(it, cid)).toEqual({ [SELF]: 'confirmed', n1: 'confirmed', n2: 'pending' })

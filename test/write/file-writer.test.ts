@@ -76,7 +76,8 @@ describe('write: large streams', () => {
 })
 
 describe('write: streaming erasure coding', () => {
-  const bytes = randomBytes(6 * MIB + 5, 1)
+  // Too large for the intake.
+  const bytes = randomBytes(18 * MIB + 5, 1)
 
   test('a file of less than 1 MiB gets full copies, and so does a large one while there are too few nodes', async () => {
     const { it, state, node } = await cluster(2)

@@ -55,7 +55,7 @@ function times(count: number): () => boolean {
   return () => left-- > 0
 }
 
-describe.for([3000, 2 * MIB, 9 * MIB])('a file of %d bytes', (sizeBytes) => {
+describe.for([3000, 2 * MIB, 9 * MIB, 17 * MIB])('a file of %d bytes', (sizeBytes) => {
   test.for([
     { disks: 3, silent: ['m1', 'm2'], code: 'DEADLINE_EXCEEDED' },
     { disks: 3, silent: ['m0', 'm1', 'm2'], code: 'UNIMPLEMENTED' },
@@ -99,7 +99,7 @@ test.for(['store', 'sync'])(
       it.onSync = async () => {
         if (fails()) throw new DpsError('DEADLINE_EXCEEDED', 'it did not respond')
       }
-    expect(await put(9 * MIB)).toBe(2)
+    expect(await put(17 * MIB)).toBe(2)
   },
 )
 
@@ -114,6 +114,7 @@ test('a silent disk replaces one that fails during the write', async () => {
 test.for([
   { disks: 1, sizeBytes: 3000 },
   { disks: 3, sizeBytes: 9 * MIB },
+  { disks: 3, sizeBytes: 17 * MIB },
 ])(
   'a write fails if one of $disks disks neither stores nor fails',
   async ({ disks, sizeBytes }) => {

@@ -142,6 +142,7 @@ export interface NamespaceComponents {
     | 'begin'
     | 'putSmall'
     | 'readyForSmall'
+    | 'reserveForSmall'
     | 'clusterId'
     | 'nodes'
     | 'loader'

@@ -2,7 +2,7 @@
  * Stores a byte stream of unknown length as one file. This is the write path for WebDAV, Nextcloud,
  * upload links, plain API uploads, upload parts and S3 objects above 64 KiB.
  *
- * A file that ends within `SMALL_BYTES` goes to the intake, and a larger one gets a write of its own.
+ * A file that the intake can keep in memory goes there, and a larger one gets a write of its own.
  * Tiny S3 objects take a shortcut (`put-object.ts`), local files go through `put-run.ts`, and uploads
  * that save their progress in a draft go through `uploads.ts`.
  */
@@ -54,7 +54,10 @@ import {
 import type { PutFileOptions, PutOptions } from './types.js'
 
 export interface PutFileComponents {
-  writes: Pick<Writes, 'begin' | 'putSmall' | 'readyForSmall' | 'clusterId' | 'nodes'>
+  writes: Pick<
+    Writes,
+    'begin' | 'putSmall' | 'readyForSmall' | 'reserveForSmall' | 'clusterId' | 'nodes'
+  >
   metadata: StateReader
   /**
    * Source of the cluster's wall-clock time, used for the timestamps of new files.
@@ -145,10 +148,13 @@ export async function putFile(
     return await running.run(signal, async (signal) => {
       const init = { wanted, caller, clusterId: writes.clusterId, ...requestIdsOf(call) }
       let write: Write | undefined
-      const sink = new SmallSink(async () => {
+      const begin = async () => {
         write = await writes.begin({ ...init, signal })
         return write.beginFile(options)
-      })
+      }
+      // If the intake can't code a part, it puts a full copy on this node.
+      const reservation = options.isContinuation ? undefined : writes.reserveForSmall()
+      const sink = new SmallSink(begin, reservation)
       const reader = new StreamReader(counted)
       try {
         // The intake would put all small parts of a large file on this node.
@@ -162,6 +168,7 @@ export async function putFile(
         const { cid, sizeBytes, chunks } = ingested
         const written = await (await sink.large)?.finish(cid, sizeBytes)
         const entry = await entryOf(ingested)
+        reservation?.release()
         const committed = written
           ? {
               ...(await write!.commit(entry.item, written, entry.caller)),
@@ -171,6 +178,7 @@ export async function putFile(
           : await writes.putSmall({ ...init, ...entry, blocks: sink.blocks, change }, { signal })
         return { ...committed, cid, sizeBytes, chunks, path: committed.path ?? at.path, wanted }
       } finally {
+        reservation?.release()
         write?.close()
         await reader.close()
       }
