@@ -187,7 +187,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     const { page } = await openPage(`${node.api}/#/in`)
     await logIn(page, 'kim', kim)
     const folder = writeLetters(...[...'abcdefgh'].map((name) => `${name}.txt`))
-    // The first three files are on their way when the login changes.
+    // The first files are on their way when the login changes.
     let switched: Promise<unknown> | undefined
     await page.route(/\/v1\/files\//, async (route) => {
       switched ??= page.request.post(`${node.api}/v1/session`, {

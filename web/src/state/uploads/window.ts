@@ -17,10 +17,10 @@ export interface WindowSize {
 /** For HTTP/2: 32 folders or small files, or 8 large files. */
 export const MULTIPLEXED: WindowSize = { requests: Infinity, bytes: 32 * MIB }
 /**
- * For HTTP/1.1. Browsers open six connections to a host, and the stream of changes, listings and
- * thumbnails need the others.
+ * For HTTP/1.1. Browsers open six connections to a host, of which the stream of changes needs one, and
+ * listings and thumbnails another.
  */
-export const FEW_CONNECTIONS: WindowSize = { ...MULTIPLEXED, requests: 3 }
+export const FEW_CONNECTIONS: WindowSize = { ...MULTIPLEXED, requests: 4 }
 export const ONE_AT_A_TIME: WindowSize = { ...MULTIPLEXED, requests: 1 }
 
 /** Counts the requests in flight. */
