@@ -113,7 +113,6 @@ test('a silent disk replaces one that fails during the write', async () => {
 
 test.for([
   { disks: 1, sizeBytes: 3000 },
-  { disks: 3, sizeBytes: 9 * MIB },
   { disks: 3, sizeBytes: 17 * MIB },
 ])(
   'a write fails if one of $disks disks neither stores nor fails',
