@@ -232,6 +232,8 @@ async function putWithToken(trial: Trial): Promise<number[]> {
 
 async function uploadWithWebApp(trial: Trial): Promise<number[]> {
   await trial.startNode('home')
+  // On an empty drive, the app shows its first-run page instead of the files.
+  await trial.dps('home', 'mkdir', '/other')
   const login = await trial.dps('home', 'web', '--lan', '--print')
   const took = await uploadInBrowser(login, trial.source, trial.line.prefix('away'))
   await trial.verifyDrive('home')

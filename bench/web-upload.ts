@@ -4,6 +4,7 @@ import { chromium } from 'playwright-core'
 import { seconds, tempPath } from './harness.js'
 
 const CHROMIUM = '/usr/bin/chromium'
+const START_MS = 20_000
 const TIMEOUT_MS = 600_000
 
 export const hasChromium = fs.existsSync(CHROMIUM)
@@ -30,7 +31,9 @@ export async function uploadInBrowser(
     page.setDefaultTimeout(TIMEOUT_MS)
     await page.goto(/http\S+#login=\S+/.exec(login)![0])
     const input = page.locator('input[webkitdirectory]').first()
-    await input.waitFor({ state: 'attached' })
+    await input.waitFor({ state: 'attached', timeout: START_MS }).catch(async (cause) => {
+      throw new Error(`the web app offers no upload: ${await page.innerText('body')}`, { cause })
+    })
     // Lets the app and the browser finish starting.
     await page.waitForTimeout(2000)
     const body = await page.$('body')
