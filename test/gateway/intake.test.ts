@@ -44,14 +44,13 @@ test.for([1000, 3e6])('every entrance uses the intake for a file of %d bytes', a
       await client.edit.writeFile({ handle, ranges: [{ data }] })
       await client.edit.closeFile({ handle })
     },
-    async tus(path, body) {
-      const upload = await send('POST', '/v1/uploads', undefined, {
+    // An upload whose bytes follow in another request needs a part folder.
+    tus: (path, body) =>
+      send('POST', '/v1/uploads', body, {
+        'content-type': 'application/offset+octet-stream',
         'upload-length': `${body.length}`,
         'upload-metadata': `path ${btoa(path)}`,
-      })
-      const headers = { 'upload-offset': '0', 'content-type': 'application/offset+octet-stream' }
-      await send('PATCH', upload.headers.get('location')!, body, headers)
-    },
+      }),
   }
   const putSmall = vi.spyOn(Writes.prototype, 'putSmall')
   const begin = vi.spyOn(Writes.prototype, 'begin')
