@@ -25,7 +25,6 @@ import type { AbortOptions, DpsError, WorkerStatus } from '../base/index.js'
 import type {
   Namespace,
   OpenFiles,
-  OpenPath,
   PathInfo,
   PublicBucket,
   Quotas,
@@ -71,7 +70,7 @@ import type { CallOptions, OpenContent } from '../read/index.js'
 import type { HistoryArchive, RunningRecovery } from '../recovery/index.js'
 import type { VaultSetup, Vaults } from '../vault/index.js'
 
-export type { CallOptions, OpenPath, PathInfo }
+export type { CallOptions, PathInfo }
 
 export type ContentFiles = Pick<
   FilesService,
