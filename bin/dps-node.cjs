@@ -16,16 +16,16 @@ if (major < 20 || (major === 20 && minor < 19)) {
 // blocks a thread. Node.js reads this variable when it first uses the thread pool.
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
-// Let the heap grow by 70% between full garbage collections. V8 also counts the memory of Buffers,
-// so a node that sent 1 GiB would otherwise collect 97 times and spend half of its CPU time doing
-// so.
-require('node:v8').setFlagsFromString('--heap-growing-percent=70')
-// `runtime-options.ts` sets this variable for a node with enough memory. NODE_OPTIONS doesn't accept
-// the flag, and it must be set before a bundle is loaded, because the code cache depends on it. Only
-// the V8 of Node.js 24 is known to have it, and an unknown flag prints an error.
-if (process.env._DPS_DEFER_GC === '1' && major === 24)
-  require('node:v8').setFlagsFromString('--external-memory-accounted-in-global-limit')
+// `runtime-options.ts` sets this variable for a process with enough memory. NODE_OPTIONS doesn't
+// accept the flags below, and they must be set before a bundle is loaded, because the code cache
+// depends on them. Only the V8 of Node.js 24 is known to have the second one.
+const defersGc = process.env._DPS_DEFER_GC === '1' && major === 24
 delete process.env._DPS_DEFER_GC
+// Let the heap grow by at least 70% between full garbage collections. V8 also counts the memory of
+// Buffers, so a node that sent 1 GiB would otherwise collect 97 times and spend half of its CPU time
+// doing so.
+require('node:v8').setFlagsFromString(`--heap-growing-percent=${defersGc ? 200 : 70}`)
+if (defersGc) require('node:v8').setFlagsFromString('--external-memory-accounted-in-global-limit')
 // A node triggers a garbage collection when it becomes idle after a busy period.
 require('node:v8').setFlagsFromString('--expose-gc')
 

@@ -160,9 +160,13 @@ export function isMemoryTight(): boolean {
   return budgetBytes < TIGHT_BYTES
 }
 
-/** Checks whether the budget can afford more garbage in exchange for fewer collections. */
-export function isMemoryAmple(): boolean {
-  return budgetBytes >= AMPLE_BYTES
+/**
+ * Checks whether the budget can afford more garbage in exchange for fewer collections.
+ *
+ * @param ofBytes the budget of another process
+ */
+export function isMemoryAmple(ofBytes = budgetBytes): boolean {
+  return ofBytes >= AMPLE_BYTES
 }
 
 /**

@@ -117,5 +117,6 @@ test.skipIf(process.platform === 'win32').each([
   const node = await spawnNode({ env, nodeFlags: ['--require', script] })
   await expect.poll(() => node.log).toContain('inherited: undefined')
   expect(node.log.includes('set --external-memory-accounted-in-global-limit')).toBe(isDeferred)
+  expect(node.log).toContain(`set --heap-growing-percent=${isDeferred ? 200 : 70}`)
   expect(node.log).not.toMatch(/unrecognized flag|illegal value/)
 })

@@ -1,5 +1,5 @@
 /** Starts the `start --disk-member` processes of a protected disk. */
-import { memoryFor } from '../../base/index.js'
+import { isMemoryAmple, memoryFor } from '../../base/index.js'
 import type { NodeSettings } from '../../node/index.js'
 import type { Io } from '../output/io.js'
 import { runtimeEnvironment } from '../output/runtime-options.js'
@@ -21,7 +21,11 @@ export function diskMemberSpawner({
   return (memberSettings) => {
     const member = 'pinsAt' in memberSettings ? undefined : memberSettings
     const shareBytes = member ? memoryFor('semiSpace', undefined, member.node.memoryBytes) : 0
-    const options = { semiSpaceBytes: Math.max(SEMI_SPACE_BYTES_MIN, shareBytes), heapBytes: 0 }
+    const options = {
+      semiSpaceBytes: Math.max(SEMI_SPACE_BYTES_MIN, shareBytes),
+      heapBytes: 0,
+      defersGc: isMemoryAmple(member?.node.memoryBytes ?? 0),
+    }
     // Load the module lazily, because most nodes never need it.
     const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
       env: { ...runtimeEnvironment(io.env, options), DPS_NODE: '', DPS_TOKEN: '' },
