@@ -96,15 +96,14 @@ test('yamux: the window is renewed when an eighth of it is used', async () => {
   expect(updates).toBe(1)
 })
 
-test.each([
-  [1, MIB],
-  [80, 8 * MIB],
-])('yamux: at a round trip of %i ms, a widened window grows to %i bytes', async (rtt, bytes) => {
+/** Opens a connection with a widened stream. Its peer fills each window with a single frame. */
+async function widenedPair(rtt: number) {
   const [, far] = multiaddrConnectionPair()
   const init = { enableKeepAlive: false, streamOptions: { maxStreamWindowSize: MIB } }
   const muxer = limitedYamux(init, MIB)().createStreamMuxer(far)
-  Object.assign(muxer, { rtt })
   far.send = () => true
+  const close = () => far.abort(new Error('closed'))
+  onTestFinished(close)
   const clock = vi.spyOn(Date, 'now').mockReturnValue(0)
   onTestFinished(() => clock.mockRestore())
   const stream = await muxer.createStream()
@@ -114,15 +113,37 @@ test.each([
     receivedBytes += data.byteLength
   })
   widenReceiveWindow(stream)
-  // The peer fills each window with a single frame.
-  for (let trips = 0; trips < 7; trips++) {
-    const body = Buffer.alloc(windows.recvWindowCapacity)
-    receivedBytes = 0
-    const frame = yamuxFrame({ type: data, streamId: windows.streamId, body })
-    ;(far as typeof far & { onData(bytes: Uint8Array): void }).onData(frame)
-    await eventually('it has arrived', () => receivedBytes === body.length)
+  // The first ping may be answered after the stream has been opened.
+  Object.assign(muxer, { rtt })
+  /** Returns the window after that many round trips. */
+  const windowAfter = async (trips: number) => {
+    for (let trip = 0; trip < trips; trip++) {
+      const body = Buffer.alloc(windows.recvWindowCapacity)
+      receivedBytes = 0
+      const frame = yamuxFrame({ type: data, streamId: windows.streamId, body })
+      ;(far as typeof far & { onData(bytes: Uint8Array): void }).onData(frame)
+      await eventually('it has arrived', () => receivedBytes === body.length)
+    }
+    return windows.recvWindowCapacity
   }
-  expect(receivedBytes).toBe(bytes)
+  return { windowAfter, close }
+}
+
+test.each([
+  [1, MIB],
+  [80, 8 * MIB],
+])('yamux: at a round trip of %i ms, a widened window grows to %i bytes', async (rtt, bytes) => {
+  expect(await (await widenedPair(rtt)).windowAfter(7)).toBe(bytes)
+})
+
+test('yamux: only 16 connections are widened at a time, and idle ones do not count', async () => {
+  for (let i = 0; i < 16; i++) await (await widenedPair(80)).windowAfter(1)
+  const pairs = await Promise.all(Array.from({ length: 17 }, () => widenedPair(80)))
+  const areWide = []
+  for (const pair of pairs) areWide.push((await pair.windowAfter(4)) > MIB)
+  expect(areWide).toEqual([...Array(16).fill(true), false])
+  pairs[0]!.close()
+  expect(await pairs[16]!.windowAfter(2)).toBeGreaterThan(MIB)
 })
 
 test('yamux: frames that arrive while writes are blocked are limited', async () => {

@@ -40,7 +40,14 @@ const TOLERATED_BYTES = FIRST_WINDOW_BYTES - STANDARD_WINDOW_BYTES
 const WINDOW_BYTES_MAX = 2 * FIRST_WINDOW_BYTES + TOLERATED_BYTES
 /** The speed of a gigabit line, which a widened window is meant to fill. */
 const FAST_LINE_BYTES_PER_MS = 125_000
+/**
+ * Maximum number of connections with a widened window. yamux buffers a frame until it is complete,
+ * so the peer of each can tie up a whole window for as long as it stays connected.
+ */
+const WIDENED_CONNECTIONS_MAX = 16
 
+/** The open connections of this process that accept frames as large as a widened window. */
+const widened = new Set<MessageStream>()
 /** For each stream that this side has opened, the function that widens its window. */
 const wideners = new WeakMap<Stream, () => void>()
 
@@ -84,30 +91,44 @@ export function nodeYamux(): () => YamuxFactory {
 /**
  * Lets the receive window of an outbound stream grow to the bandwidth-delay product of a fast line,
  * as far as the memory budget allows. The usual window allows only 2 MiB per round trip. The reader
- * must never pause the stream, because the window may then exceed the read buffer. It has no effect
- * on a nearby peer, or on a stream of another muxer.
+ * must never pause the stream, because the window may then exceed the read buffer. It takes effect
+ * after the first MiB, and not at all for a nearby peer, for a stream of another muxer, or while too
+ * many other connections are widened.
  */
 export function widenReceiveWindow(stream: Stream): void {
   wideners.get(stream)?.()
 }
 
 /** Makes {@link widenReceiveWindow} work for the streams that `muxer` opens. */
-function allowWidening(muxer: YamuxMuxer, checker: FrameChecker): void {
+function allowWidening(muxer: YamuxMuxer, connection: MessageStream, checker: FrameChecker): void {
+  connection.addEventListener('close', () => widened.delete(connection), { once: true })
+  const widen = (stream: Stream) => {
+    const internals = internalsOf<{ maxStreamWindowSize: number; getRTT(): number }>(
+      stream,
+      'a yamux stream',
+      { maxStreamWindowSize: 'number', getRTT: 'function' },
+    )
+    // Twice the product, because the window is renewed only after whole frames.
+    const wanted = 2 * FAST_LINE_BYTES_PER_MS * internals.getRTT()
+    const bytes = Math.floor(Math.min(wanted, memoryFor('streamWindow')))
+    if (bytes <= internals.maxStreamWindowSize || connection.status !== 'open') return
+    if (!widened.has(connection) && widened.size >= WIDENED_CONNECTIONS_MAX) return
+    widened.add(connection)
+    internals.maxStreamWindowSize = bytes
+    checker.allow(bytes)
+  }
   const createStream = muxer.createStream.bind(muxer)
   muxer.createStream = async (options) => {
     const stream = await createStream(options)
     wideners.set(stream, () => {
-      const internals = internalsOf<{ maxStreamWindowSize: number; getRTT(): number }>(
-        stream,
-        'a yamux stream',
-        { maxStreamWindowSize: 'number', getRTT: 'function' },
-      )
-      // Twice the product, because the window is renewed only after whole frames.
-      const wanted = 2 * FAST_LINE_BYTES_PER_MS * internals.getRTT()
-      const bytes = Math.floor(Math.min(wanted, memoryFor('streamWindow')))
-      if (bytes <= internals.maxStreamWindowSize) return
-      internals.maxStreamWindowSize = bytes
-      checker.allow(bytes)
+      // Most peers are only asked what they have, and must not use up the widened connections.
+      let receivedBytes = 0
+      stream.addEventListener('message', ({ data }) => {
+        receivedBytes += data.byteLength
+        if (receivedBytes < FIRST_WINDOW_BYTES) return
+        receivedBytes = 0
+        widen(stream)
+      })
     })
     return stream
   }
@@ -173,7 +194,7 @@ export function limitedYamux(
       const inbox = new Inbox(connection, muxer, checker, limits)
       muxer.onData = (data) => inbox.receive(data)
       addSendWindow(muxer)
-      allowWidening(muxer, checker)
+      allowWidening(muxer, connection, checker)
       copyWhileBlocked(connection)
     })
 }
