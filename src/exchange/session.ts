@@ -173,7 +173,8 @@ const SLOWER_FACTOR = 2
  * - NOT_FOUND if no provider that has the chunk was found in time;
  * - UNAVAILABLE if providers are known but sent nothing;
  * - DATA_LOSS with the reason SOURCE_CHANGED if a temporary publisher's file has changed;
- * - the last holder's NOT_FOUND or DATA_LOSS if `onlyHolders` is set;
+ * - the last holder's NOT_FOUND or DATA_LOSS if `onlyHolders` is set, or DATA_LOSS if none of the
+ *   holders is trusted;
  * - the error returned by `whyUnreadable`;
  * - `signal.reason` when aborted.
  *
@@ -323,9 +324,16 @@ export class FetchSession {
   #pump(): void {
     if (this.#pumping || this.#closing.signal.aborted) return
     this.#pumping = true
+    const { reputation } = this.#components
     const now = performance.now()
     for (let at = 0; at < this.#queue.length; ) {
       const job = this.#queue[at]!
+      if (job.onlyHolders && !job.holders.some(({ peerId }) => reputation.trusted(peerId))) {
+        // This removes the job from the queue.
+        const what = `the holders of ${formatCid(job.cid)} have sent corrupt data`
+        this.#fail(job, new DpsError('DATA_LOSS', what))
+        continue
+      }
       // The files of a folder are queued when the last block was its large manifest. With that
       // guess, the window would shrink to one of their tiny manifests per round trip.
       job.countedBytes = job.sizeBytes ?? Math.min(this.#guessedBytes, job.sizeMaxBytes)

@@ -8,6 +8,7 @@ import { EXCHANGE_PROTOCOL } from '../../src/exchange/protocol.js'
 import { Reputation } from '../../src/exchange/reputation.js'
 import { FetchSession } from '../../src/exchange/session.js'
 import { decodeCallHeader, encodeCallHeader } from '../../src/network/calls/codec.js'
+import * as yamux from '../../src/network/workarounds/yamux.js'
 import { type BareNode, bareNodes, patterned, until } from '../network/calls-support.js'
 import { eventually, PATIENCE_MS } from '../support/temp.js'
 import { chunksOf, clientOf, serve, session, swarm, type TestChunk } from './support.js'
@@ -137,6 +138,14 @@ test('session: a root that is expected to be small is requested as such', async 
   expect(retrieve.mock.lastCall![3]).toMatchObject({ expectedBytes: 300 })
 })
 
+test('session: the stream on which chunks arrive may widen its window', async () => {
+  const { client, peers } = await swarm(1)
+  const widen = vi.spyOn(yamux, 'widenReceiveWindow')
+  onTestFinished(() => widen.mockRestore())
+  await session(client, [peers[0]!.peerId]).fetch({ cid: peers[0]!.store.add(patterned(100)) })
+  expect(widen).toHaveBeenCalledOnce()
+})
+
 test('session: chunks missing from one provider are fetched from the other', async () => {
   const { client, peers } = await swarm(2)
   const chunks = chunksOf(30, 64 * KIB)
@@ -173,6 +182,17 @@ test('session: a chunk that can be reconstructed fails as soon as its holders ar
   expect((await failure(from.fetch({ cid: chunks[0]!.cid, ...only }))).code).toBe('NOT_FOUND')
   await from.fetch({ cid: chunks[1]!.cid, ...only })
   expect(provider!.store.reads).toBe(0)
+})
+
+test('session: a chunk that can be reconstructed fails as soon as its holder has lied', async () => {
+  const [node, liar] = await bareNodes(2)
+  await evilPeer(liar!, ({ stream, callId }) => stream.send(reply(callId, patterned(64 * KIB, 77))))
+  const from = session(clientOf(node!), [liar!.peerId], { stallTimeoutMs: 3_000 })
+  // The second chunk is requested when the holder is already untrusted.
+  for (const { cid } of chunksOf(2, 64 * KIB)) {
+    const ref = { cid, holders: [liar!.peerId], onlyHolders: true }
+    expect((await failure(from.fetch(ref))).code).toBe('DATA_LOSS')
+  }
 })
 
 test('session: a chunk that can be reconstructed still waits for a holder that is unreachable', async () => {
