@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { FolderArrival } from '../../src/cli/local/arriving-folder.js'
 import { FolderListings } from '../../src/cli/local/folder-listings.js'
 import type { Folder, FolderEntry } from '../../src/cli/local/write-folder.js'
@@ -86,6 +86,15 @@ test('arriving folder: a listing that fails during an outage continues after the
   expect(names).toEqual(['a', 'b', 'c', 'z', 'end'])
 })
 
+const TIMEOUT = new Error('timed out')
+
+function listingsOf(mayReadAhead = true) {
+  return new FolderListings<Folder, FolderEntry>(new AbortController().signal, {
+    mayReadAhead: () => mayReadAhead,
+    isMissing: (error) => error === TIMEOUT,
+  })
+}
+
 /**
  * Walks a distant tree in which each folder of level `n` has `widths[n]` subfolders. All listings
  * that are running end in the same round trip.
@@ -108,8 +117,7 @@ async function walkDistant(widths: number[], { failing = '', mayReadAhead = true
     },
     folder: ({ name }) => distant(`${source}/${name}`, level + 1),
   })
-  const { signal } = new AbortController()
-  const listings = new FolderListings<Folder, FolderEntry>(signal, () => mayReadAhead)
+  const listings = listingsOf(mayReadAhead)
   const visit = async (parent: Folder) => {
     for await (const { entry, folder } of listings.entries(parent)) {
       seen.paths.push(`${parent.source}/${entry.name}`)
@@ -145,7 +153,7 @@ test('listings: only a few thousand folders of an endless tree are listed ahead'
     },
     folder: () => ({ ...endless }),
   }
-  const listings = new FolderListings<Folder, FolderEntry>(new AbortController().signal)
+  const listings = listingsOf()
   await listings.entries(endless).next()
   await setImmediate()
   listings.close()
@@ -160,3 +168,60 @@ test('listings: a folder that fails does so in its turn, and the others are stil
   expect(paths).toContain('root/3/file')
   expect(trips).toBeLessThanOrEqual(6)
 })
+
+test('listings: long symlink targets count towards the limit of the read-ahead', async () => {
+  let listed = 0
+  const link = { ...entry('link', 'symlink', 0), target: 'x'.repeat(4000) }
+  const endless: Folder = {
+    source: 'root',
+    async *entries() {
+      listed++
+      yield* [entry('below', 'directory', 1), ...Array<FolderEntry>(500).fill(link)]
+    },
+    folder: () => ({ ...endless }),
+  }
+  const listings = listingsOf()
+  await listings.entries(endless).next()
+  await setImmediate()
+  listings.close()
+  expect(listed).toBe(3)
+})
+
+test.each([
+  [0, 1],
+  [60_000, 2],
+])(
+  'listings: a folder that timed out %i ms before its turn is listed %i times',
+  async (laterMs, times) => {
+    let nowMs = 0
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
+    onTestFinished(() => clock.mockRestore())
+    let listed = 0
+    const missing: Folder = {
+      source: 'missing',
+      async *entries() {
+        listed++
+        yield entry('first', 'file', 1)
+        nowMs += 30_000
+        throw TIMEOUT
+      },
+      folder: () => missing,
+    }
+    const root: Folder = {
+      source: 'root',
+      async *entries() {
+        yield entry('missing', 'directory', 1)
+      },
+      folder: () => missing,
+    }
+    const listings = listingsOf()
+    await listings.entries(root).next()
+    await setImmediate()
+    nowMs += laterMs
+    const entries = listings.entries(missing)
+    expect((await entries.next()).value).toMatchObject({ entry: { name: 'first' } })
+    await expect(entries.next()).rejects.toBe(TIMEOUT)
+    listings.close()
+    expect(listed).toBe(times)
+  },
+)

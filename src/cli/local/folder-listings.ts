@@ -6,7 +6,7 @@ import { childController, DpsError, TreeReadAhead } from '../../base/index.js'
  * an unfinished listing ties up memory on the node.
  */
 const PAGE_ENTRIES = 1000
-/** Approximate memory of one entry, in bytes. */
+/** Approximate memory of one entry without its strings, in bytes. */
 const ENTRY_BYTES = 256
 
 /** A folder `F` whose entries are of type `E`. */
@@ -21,39 +21,60 @@ interface ListedEntry<F, E> {
   folder: F | undefined
 }
 
+/** The result of listing a folder ahead of the walk. */
+interface EarlyListing<F, E> {
+  page: ListedEntry<F, E>[]
+  /** The error that ended the listing, and the time until which it counts as current. */
+  failure?: { error: unknown; untilMs: number }
+}
+
+export interface FolderListingsInit {
+  /** While it returns false, each entry is passed on as soon as it is listed. */
+  mayReadAhead(): boolean
+  /** Checks whether an error means that the node has searched for a folder in vain. */
+  isMissing(error: unknown): boolean
+}
+
 /** The listings of one depth-first walk. The caller must call {@link close}. */
-export class FolderListings<F extends Listable<F, E>, E extends { kind: string }> {
+export class FolderListings<
+  F extends Listable<F, E>,
+  E extends { kind: string; name: string; target: string },
+> {
   readonly #controller: ReturnType<typeof childController>
-  readonly #mayReadAhead: () => boolean
+  readonly #init: FolderListingsInit
   /** Identical folders have the same CID, but each of them is listed. */
   readonly #keys = new WeakMap<F, string>()
   #nextKey = 0
-  readonly #ahead = new TreeReadAhead<F, ListedEntry<F, E>[] | undefined>({
+  readonly #ahead = new TreeReadAhead<F, EarlyListing<F, E> | undefined>({
     load: (folder) => this.#listAhead(folder),
     keyOf: (folder) => this.#keys.get(folder) ?? '',
-    childrenOf: (page = []) => subfoldersOf(page),
-    bytesOf: (page = []) => page.length * ENTRY_BYTES,
+    childrenOf: (listing) => subfoldersOf(listing?.page ?? []),
+    bytesOf: (listing) => listing?.page.reduce((sum, { entry }) => sum + bytesOf(entry), 0) ?? 0,
   })
 
-  /** @param mayReadAhead while it returns false, each entry is passed on as soon as it is listed */
-  constructor(signal: AbortSignal, mayReadAhead: () => boolean = () => true) {
+  constructor(signal: AbortSignal, init: FolderListingsInit) {
     this.#controller = childController(signal)
-    this.#mayReadAhead = mayReadAhead
+    this.#init = init
   }
 
   /** Yields the entries of a folder. If the listing fails, the entries before the error come first. */
   async *entries(folder: F): AsyncGenerator<ListedEntry<F, E>> {
-    const listed = await this.#ahead.take(folder)
-    if (listed !== undefined) return yield* listed
+    const { page: listed, failure } = (await this.#ahead.take(folder)) ?? {}
+    if (listed !== undefined && (failure === undefined || performance.now() < failure.untilMs)) {
+      yield* listed
+      if (failure !== undefined) throw failure.error
+      return
+    }
+    const { mayReadAhead } = this.#init
     const page: ListedEntry<F, E>[] = []
     const takePage = () => {
-      if (this.#mayReadAhead()) this.#ahead.expect(subfoldersOf(page))
+      if (mayReadAhead()) this.#ahead.expect(subfoldersOf(page))
       return page.splice(0)
     }
     try {
       for await (const entry of folder.entries()) {
         page.push(this.#listed(folder, entry))
-        if (page.length === PAGE_ENTRIES || !this.#mayReadAhead()) yield* takePage()
+        if (page.length === PAGE_ENTRIES || !mayReadAhead()) yield* takePage()
       }
     } catch (error) {
       yield* takePage()
@@ -70,15 +91,20 @@ export class FolderListings<F extends Listable<F, E>, E extends { kind: string }
     this.#controller.dispose()
   }
 
-  /** Returns undefined if the folder is large or fails. The walk then lists it in its turn. */
-  async #listAhead(folder: F): Promise<ListedEntry<F, E>[] | undefined> {
+  /** Returns undefined if the walk has to list the folder in its turn, such as a large one. */
+  async #listAhead(folder: F): Promise<EarlyListing<F, E> | undefined> {
+    const startMs = performance.now()
     const page: ListedEntry<F, E>[] = []
     try {
       for await (const entry of folder.entries(this.#controller.signal))
         if (page.push(this.#listed(folder, entry)) > PAGE_ENTRIES) return undefined
-      return page
-    } catch {
-      return undefined
+      return { page }
+    } catch (error) {
+      if (!this.#init.isMissing(error)) return undefined
+      // The folder may become available again, so the error is kept only for as long as it took.
+      // That is enough to spare the walk a second timeout right after the first.
+      const nowMs = performance.now()
+      return { page, failure: { error, untilMs: nowMs + (nowMs - startMs) } }
     }
   }
 
@@ -88,6 +114,10 @@ export class FolderListings<F extends Listable<F, E>, E extends { kind: string }
     this.#keys.set(folder, `${this.#nextKey++}`)
     return { entry, folder }
   }
+}
+
+function bytesOf({ name, target }: { name: string; target: string }): number {
+  return ENTRY_BYTES + name.length + target.length
 }
 
 function subfoldersOf<F>(page: readonly ListedEntry<F, unknown>[]): F[] {

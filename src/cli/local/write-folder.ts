@@ -400,7 +400,8 @@ class FolderWriter {
     this.#maxEntries = init.maxEntries ?? Number.POSITIVE_INFINITY
     this.#arrival = init.arrival
     // Listing a folder before the node's fetch reaches it would download it twice.
-    this.#listings = new FolderListings(context.signal, () => !init.arrival?.isRunning)
+    const mayReadAhead = () => !init.arrival?.isRunning
+    this.#listings = new FolderListings(context.signal, { mayReadAhead, isMissing })
   }
 
   /** Whether this command has already timed out waiting for some part of the folder. */
