@@ -21,9 +21,11 @@ import {
 import {
   type ExtentGroup,
   type ExtentNumber,
+  extentKey,
   extentOf,
   filesMissingFrom,
   groupHolder,
+  type KeyText,
   type Metadata,
   machineOf,
   type NodeRecord,
@@ -126,6 +128,7 @@ export class Spares extends WorkerPart implements Part {
       retryMaxMs: BEHIND_MS,
       follow: () => [
         metadata.onApplied(() => this.#isSpare() && renew(), CONTENT_PREFIXES),
+        metadata.onApplied((keys) => this.#isAwaited(keys) && this.worker.wake(), [PREFIX.extents]),
         metadata.onApplied(() => this.worker.wakeWithin(CHECK_MS), [PREFIX.nodes, PREFIX.meta]),
         components.onLoss(() => {
           this.#hasLoss = true
@@ -247,6 +250,15 @@ export class Spares extends WorkerPart implements Part {
 
   #isSpare(): boolean {
     return this.#spareRecords().some(({ peerId }) => peerId === this.#peerId)
+  }
+
+  /**
+   * Checks whether the last of the awaited extents has changed, which may complete the copy. Waking
+   * for each of them would cost a linearizable read per confirmation.
+   */
+  #isAwaited(keys: readonly KeyText[] | 'all'): boolean {
+    const last = this.#awaited?.extents.at(-1)
+    return last !== undefined && (keys === 'all' || keys.includes(extentKey(last)))
   }
 
   async #step(options: AbortOptions): Promise<number | undefined> {
