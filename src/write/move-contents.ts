@@ -3,7 +3,7 @@
  * `rewriteContent`, which leaves the rest of its old extent or segment where it is.
  */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, forEachConcurrently, runs } from '../base/index.js'
+import { type AbortOptions, forEachConcurrently, readAhead, runs } from '../base/index.js'
 import { cidOfBytes, eachOnce, treeBlocks } from '../content/index.js'
 import {
   coldVaultOf,
@@ -26,6 +26,14 @@ type Starter = Pick<Writes, 'begin' | 'nodes' | 'copiesOnline'>
 /** Maximum size, in bytes, of the files in one write, so that a nearly full drive can save some. */
 const WRITE_BYTES_MAX = EXTENT_BYTES / 8
 const COMMANDS_AT_ONCE = 32
+/** Total size of the files that are loaded concurrently, because each may wait for another node. */
+const AHEAD_BYTES = 4 * 1024 * 1024
+const FILES_AT_ONCE = 32
+
+interface StoredFile {
+  cid: CID
+  sizeBytes: number
+}
 
 /**
  * Moves objects out of an extent, as full copies that the rewriter erasure-codes later. Objects for
@@ -41,7 +49,7 @@ export async function moveContents(
   cids: readonly CID[],
   { signal = new AbortController().signal }: AbortOptions = {},
 ): Promise<number> {
-  const byPolicies = new Map<string, { cid: CID; sizeBytes: number; policies: string[] }[]>()
+  const byPolicies = new Map<string, (StoredFile & { policies: string[] })[]>()
   for (const cid of cids) {
     const content = contentOf(view, cid.bytes)
     if (content?.extent !== extent) continue
@@ -61,8 +69,7 @@ export async function moveContents(
       if (!fits(writes, wanted, sizeBytes)) continue
       const write = await writes.begin({ wanted, caller: undefined, signal })
       try {
-        const cids = run.map(({ cid }) => cid)
-        const { stored, written } = await storeReadable(write, cids, errors, signal)
+        const { stored, written } = await storeReadable(write, run, errors, signal)
         await forEachConcurrently(COMMANDS_AT_ONCE, stored, async ({ bytes: fileId }) => {
           // The file may have been uploaded again in the meantime.
           if (contentOf(view, fileId)?.extent !== extent) return
@@ -81,20 +88,31 @@ export async function moveContents(
 /** Sends objects to new holders. One that turns out to be unreadable only adds to `errors`. */
 async function storeReadable(
   write: Write,
-  cids: readonly CID[],
+  files: readonly StoredFile[],
   errors: unknown[],
   signal: AbortSignal,
 ) {
   const writer = write.beginExtent({ isCoded: false })
   const stored: CID[] = []
-  for (const cid of cids) {
+  const runsOf = (cid: CID) => {
     const load = write.loader(cid)
     async function* blocks() {
       for await (const block of treeBlocks(cid, load, { signal, skip: eachOnce() }))
         yield { ...block, load }
     }
+    return loadedRuns(blocks())
+  }
+  // Starts loading a file. A large one uses up the whole window, and stops after its first run.
+  const begin = async ({ cid }: StoredFile) => {
+    const rest = runsOf(cid)
+    const first = rest.next()
+    await first.catch(() => {})
+    return { cid, first, rest }
+  }
+  const weightOf = ({ sizeBytes }: StoredFile) => Math.max(sizeBytes, AHEAD_BYTES / FILES_AT_ONCE)
+  for await (const { cid, first, rest } of readAhead(files, begin, AHEAD_BYTES, weightOf)) {
     try {
-      for await (const run of loadedRuns(blocks())) await writer.add(run)
+      for (let run = await first; !run.done; run = await rest.next()) await writer.add(run.value)
       stored.push(cid)
     } catch (error) {
       // If the write has failed rather than the read, `end` throws too.
