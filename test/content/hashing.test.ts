@@ -206,6 +206,15 @@ test('slab pool: small parts share a slab, which is free again when all are rele
   await Promise.all(waiting)
 })
 
+test('slab pool: the remainder of a slab that has become free is not lent twice', async () => {
+  const slabs = new SlabPool({ slabBytes: 10, slabs: 2 })
+  ;(await slabs.acquire({ bytes: 4 })).release()
+  const whole = await slabs.acquire()
+  whole.buffer.fill(1)
+  ;(await slabs.acquire({ bytes: 4 })).buffer.fill(2)
+  expect(whole.buffer.join('')).toBe('1111111111')
+})
+
 test('slab pool: aborting or closing the pool cancels a wait', async () => {
   const slabs = new SlabPool({ slabBytes: 16, slabs: 1 })
   const held = await slabs.acquire()

@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import {
+  AUTO_CHUNKING,
   DirectoryTreeBuilder,
   digestKey,
   digestOf,
@@ -10,7 +11,7 @@ import {
   treeBlocks,
   walkFolder,
 } from '../../src/content/index.js'
-import { Blocks, codeOfAsync, collect } from './support.js'
+import { Blocks, codeOfAsync, collect, fileOf } from './support.js'
 
 /** Builds a folder of `count` different folders, each with a subfolder of `links` long symlinks. */
 async function tree(count: number, links = 1) {
@@ -97,4 +98,39 @@ test('read-ahead: the blocks of a tree come in the same order, and skipped ones 
   expect(await collect(remoteTreeBlocks(cid, load, { isSkipped }))).toEqual(expected)
   expect(peer.trips).toBeLessThan(40)
   expect(peer.stored).not.toContain(`${leaves[7]!.cid}`)
+})
+
+test('read-ahead: a directory that occurs all over a tree is loaded ahead only once', async () => {
+  const blocks = new Blocks()
+  const shared = await new DirectoryTreeBuilder(blocks.emit).finish()
+  let below = shared
+  for (let depth = 0; depth < 20; depth++) {
+    const folder = new DirectoryTreeBuilder(blocks.emit)
+    for (const name of ['a', 'b']) await folder.add({ name, kind: 'directory', ...below })
+    await folder.add({ name: 'c', kind: 'directory', ...shared })
+    below = await folder.finish()
+  }
+  let loads = 0
+  const load: LoadManifest = async (cid) => {
+    loads++
+    await setImmediate()
+    return blocks.load(cid)
+  }
+  const root = new DirectoryTreeBuilder(blocks.emit)
+  await root.add({ name: 'a', kind: 'directory', ...shared })
+  await root.add({ name: 'b', kind: 'directory', ...below })
+  await collect(remoteTreeBlocks((await root.finish()).cid, load))
+  expect(loads).toBe(blocks.map.size)
+})
+
+test('read-ahead: the blocks of many files take no round trip for each', async () => {
+  const blocks = new Blocks()
+  const root = new DirectoryTreeBuilder(blocks.emit)
+  for (let i = 0; i < 64; i++) {
+    const { cid, sizeBytes } = await fileOf(Uint8Array.of(i), AUTO_CHUNKING, blocks)
+    await root.add({ name: `${1000 + i}`, kind: 'file', cid, sizeBytes })
+  }
+  const { peer, load } = distant(blocks)
+  expect(await collect(remoteTreeBlocks((await root.finish()).cid, load))).toHaveLength(1 + 2 * 64)
+  expect(peer.trips).toBe(3)
 })

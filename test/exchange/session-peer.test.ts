@@ -81,3 +81,9 @@ test('session peer: a slow peer among others does not hoard chunks, even in a lo
   // Two bursts take this long, and with fewer the line would be idle between them.
   expect(longestMs).toBeLessThan(2100)
 })
+
+test('session peer: a fast peer among others queues requests for a quarter of a second', () => {
+  const { longestMs } = fetchOver({ roundTripMs: 80, mbit: 50, isOnlySource: false })
+  // Two round trips, the queue, and one burst.
+  expect(longestMs).toBeLessThan(2 * 80 + 250 + 168)
+})

@@ -85,7 +85,6 @@ describe('holders fetch their missing data', () => {
       const roundTrip = new Promise<void>((resolve) => {
         respond = resolve
       })
-      onTestFinished(respond)
       const get = other.get.bind(other)
       let requestedBytes = 0
       other.get = async (digest) => {
@@ -96,6 +95,8 @@ describe('holders fetch their missing data', () => {
         return block
       }
       const node = await it.start()
+      // Registered after the node, so that it runs first and a failure doesn't block the node's stop.
+      onTestFinished(respond)
       await eventually('all are requested', () => requestedBytes === count * sizeBytes)
       respond()
       await eventually('it has all', () => isComplete(node))
