@@ -141,8 +141,8 @@ export const FILES_BUGS: readonly Mutation[] = [
     name: 'a holder confirms files that it has not fetched',
     patches: patch(
       'healing/holder/holder-fetch.ts',
-      'await forEachConcurrently(CONTENTS_AT_ONCE, order, (each) => this.#complete(each, page))',
-      'for (const { cid } of order) this.#completed(cid, page)',
+      '(each) => this.#complete(each, page),',
+      'async ({ cid }) => this.#completed(cid, page),',
     ),
   },
   {
