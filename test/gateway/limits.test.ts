@@ -181,9 +181,9 @@ describe('memory', () => {
     await expect.poll(() => begun).toBe(1)
     for (let i = 1; i < 30; i++) upload(i)
     await expect.poll(() => running(api, 'Http/put')).toBe(30)
-    expect(begun).toBe(28)
+    expect(begun).toBe(21)
     first.destroy()
-    await expect.poll(() => begun).toBe(29)
+    await expect.poll(() => begun).toBe(22)
   })
 
   test('large frames beyond the share wait, and all get a response', async () => {

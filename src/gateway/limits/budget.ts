@@ -17,10 +17,10 @@ const MIB = 1024 * KIB
  */
 export const CALL_BYTES = 64 * KIB
 /**
- * Memory reserved for an upload: the chunk being filled, plus the data waiting to be hashed or
- * read.
+ * Memory reserved for an upload. It stays in memory until it is complete or exceeds `SMALL_BYTES`.
+ * Whatever it keeps beyond that is charged to the intake.
  */
-export const UPLOAD_BYTES = 3 * MIB
+export const UPLOAD_BYTES = 4 * MIB
 /**
  * Memory reserved for a listing: one page, both as objects and as text. Listings are also
  * CPU-intensive, so only a few should run at once.
