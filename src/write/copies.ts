@@ -373,7 +373,12 @@ export class Copies {
     for (const extent of this.#watched) this.#replaceSilent(extent)
   }
 
-  #isMakingRoom({ peerId }: HolderLink): boolean {
+  /** Whether this node or one of the holders is making puts wait for free space. */
+  get isWaitingForSpace(): boolean {
+    return [this.components, ...this.#links.values()].some((node) => this.#isMakingRoom(node))
+  }
+
+  #isMakingRoom({ peerId }: Pick<HolderLink, 'peerId'>): boolean {
     const { network, store, peerId: self } = this.components
     return (peerId === self ? store.room?.isWaiting : network.isMakingRoom?.(peerId)) === true
   }

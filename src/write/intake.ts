@@ -8,7 +8,7 @@
  *    the same turn of the event loop. Clients that wait for their responses thereby fall into step.
  *    They would otherwise form two groups that alternate forever, and pay for each flush twice.
  * 3. When such clients return, the first waits for the others, but no longer than a bundle of its own
- *    would take. This is the only timer, and a client that is alone never starts it.
+ *    would take. A client that is alone never starts a timer.
  * 4. A command has one caller and one number for `undo`, so a bundle needs one for each caller and
  *    change. Commands that are proposed together share a flush of the log.
  *
@@ -74,6 +74,8 @@ const WAVE = {
   /** Time after their responses within which the clients are expected back. */
   lifeMs: 1000,
 }
+/** Maximum size of a file that may pass the puts that wait for free space. See `WaitingPuts`. */
+const PASSING_BYTES_MAX = 256 * 1024
 /** A version that no entry ever has. The cluster rejects an item that expects it. */
 const IMPOSSIBLE_VERSION = Number.MAX_SAFE_INTEGER
 
@@ -164,12 +166,14 @@ interface Bundle {
   commands: Command[]
   sizeBytes: number
   isFull: boolean
-  /** Resolves once its files are durable, or have failed. */
+  /** Resolves once its files are durable or have failed, or when it's no longer worth waiting for. */
   stored: Latch
   /** Set if the previous bundle waits for this one, which then waits for no other. */
   isAwaited: boolean
   /** Aborted once nobody waits for any of the entries. */
   controller: AbortController
+  /** Set once its files are being sent. */
+  copies?: Copies
 }
 
 /** The entries of one storage policy. */
@@ -231,6 +235,8 @@ export class Intake {
   readonly #shares = new Map<unknown, Share>()
   /** The entries of each signal. A listener for each would take quadratic time in an import. */
   readonly #watched = new Map<AbortSignal, Set<Entry>>()
+  /** The changes whose files must stay in one lane with their folders. */
+  readonly #ordered = new WeakSet<SharedChange>()
   #wave: Wave | undefined
   /** The memory used by all entries, and by all reservations. */
   #enteredBytes = 0
@@ -277,7 +283,7 @@ export class Intake {
         let entry!: Entry
         try {
           return await new Promise((done, failed) => {
-            entry = { ...facts, lane: this.#laneOf(put.wanted), done, failed }
+            entry = { ...facts, lane: this.#laneOf(put, sizeBytes), done, failed }
             this.#watch(entry)
             this.#enqueue(entry)
           })
@@ -354,8 +360,18 @@ export class Intake {
     if (this.#fits(share)) for (const resume of share.waiting) resume()
   }
 
-  #laneOf(wanted: WantedCopies | undefined): Lane {
-    const key = JSON.stringify(wanted ?? null)
+  /**
+   * Returns the lane of an entry's policy. If that waits for free space, which can take minutes, a
+   * tiny file gets a second lane, because the disks let it pass their queue too.
+   */
+  #laneOf(put: SmallPut, sizeBytes: number): Lane {
+    const { wanted } = put
+    const change = sharedChangeOf(put)
+    if (change && wanted && isOrderedFolder(put)) this.#ordered.add(change)
+    let key = JSON.stringify(wanted ?? null)
+    const mayPass = sizeBytes <= PASSING_BYTES_MAX && !(change && this.#ordered.has(change))
+    const storing = [...(this.#lanes.get(key)?.storing ?? [])]
+    if (mayPass && storing.some(({ copies }) => copies?.isWaitingForSpace)) key += ' passing'
     const lane = this.#lanes.get(key) ?? newLane(key, wanted)
     this.#lanes.set(key, lane)
     return lane
@@ -482,7 +498,9 @@ export class Intake {
         const [next] = lane.storing
         if (next !== undefined && !next.isFull && !bundle.isFull && !bundle.isAwaited) {
           next.isAwaited = true
-          await raceSignal(next.stored.promise, signal)
+          // It may be waiting for a silent holder or for free space.
+          const timer = setTimeout(next.stored.resolve, Math.max(2 * storeMs, WAVE.waitMsMax))
+          await raceSignal(next.stored.promise, signal).finally(() => clearTimeout(timer))
         }
         const clients = clientsOf(lane)
         await this.#commitAll(bundle, use, files)
@@ -519,6 +537,7 @@ export class Intake {
     })
     const ids = sharedRequestIds(bundle.entries.map(({ put }) => put))
     const copies = new Copies(components, { leases, wanted, ids, signal })
+    bundle.copies = copies
     // A silent holder must not delay a shutdown.
     signal.addEventListener('abort', () => copies.close())
     try {
@@ -550,10 +569,10 @@ export class Intake {
         if (after !== undefined) await raceSignal(after, bundle.controller.signal)
         await this.#commit(committable(entries, files), use, role, files)
       } catch (error) {
-        // The transaction may have been closed. Nothing was committed then, but the entries of a
-        // larger change would lose their order in a retry.
+        // The transaction may have been closed. Nothing was committed then, but in a retry, the
+        // folders of a larger change would come after their entries.
         const isClosed = use.isShared && toDpsError(error).code === 'FAILED_PRECONDITION'
-        const mayRetry = isClosed && sharedChangeOf(entries[0]!.put) === undefined
+        const mayRetry = isClosed && !entries.some(({ put }) => isOrderedFolder(put))
         if (use.isShared) this.#transactions.retire()
         for (const entry of entries) Object.assign(entry, { mayRetry }).failed(error)
       }
@@ -660,7 +679,7 @@ function inOrder({ folders }: Lane, entries: Entry[]): Command {
   const change = sharedChangeOf(entries[0]!.put)
   const after = change && folders.get(change)
   const ended = latch()
-  if (change && entries.some(({ put }) => put.item.content.kind === 'directory'))
+  if (change && entries.some(({ put }) => isOrderedFolder(put)))
     folders.set(
       change,
       Promise.all([after, ended.promise]).then(() => {}),
@@ -695,6 +714,11 @@ function* filesBefore(bundles: Iterable<Bundle>, own: Bundle): Generator<Bundled
     if (bundle === own) return
     yield* filesOf(bundle)
   }
+}
+
+/** Checks whether an entry is a folder that later entries of its change may need. */
+function isOrderedFolder(put: SmallPut): boolean {
+  return put.item.content.kind === 'directory' && sharedChangeOf(put) !== undefined
 }
 
 function isAborted({ signal }: Entry): boolean {

@@ -138,6 +138,8 @@ export class NamespaceWorld {
   self = onlineNode(SELF)
   onStore: FilesNetwork['store'] = async () => {}
   onSync: FilesNetwork['sync'] = async () => {}
+  /** Whether the other nodes are making puts wait for free space. */
+  isMakingRoom = false
   /** Called when healing pauses for the sake of users. */
   onRest: (options?: { signal?: AbortSignal }) => Promise<void> = async () => {}
   /** The disks of other members that are connected. */
@@ -241,6 +243,7 @@ export class NamespaceWorld {
       ...this.#extentNetwork(),
       store: (...request: Parameters<FilesNetwork['store']>) => this.onStore(...request),
       sync: (...request: Parameters<FilesNetwork['sync']>) => this.onSync(...request),
+      isMakingRoom: () => this.isMakingRoom,
       announceLater: (cids: readonly unknown[]) => void announced.push(...cids.map(String)),
       announceCopy: async (cid: CID) => {
         if (!isPrivate(metadata.state, cid)) announced.push(String(cid))

@@ -1,7 +1,7 @@
 /** Small files that arrive together share their flushes, but not their permissions, errors or undo. */
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, type Mock, onTestFinished, test, vi } from 'vitest'
 import { DpsError, raceSignal } from '../../src/base/index.js'
 import { HashPool } from '../../src/content/index.js'
 import { Buckets } from '../../src/drive/index.js'
@@ -16,6 +16,7 @@ import {
   placeOf,
   unsetAttributes,
 } from '../../src/metadata/index.js'
+import type { NewChunk } from '../../src/store/index.js'
 import { FairQueue } from '../../src/write/fair-queue.js'
 import { copiesOfPut, SharedChange, SMALL_BYTES } from '../../src/write/index.js'
 import { MIB, randomBytes } from '../support/data.js'
@@ -283,6 +284,74 @@ test('an upload survives the closing of the shared transaction', async () => {
   for (const path of ['/a', '/b']) expect(await bytesAt(node, path)).toHaveLength(20_000)
 })
 
+test('a file that is saved through a mount survives the closing of the shared transaction', async () => {
+  const { node, metadata, behindFirst } = await server()
+  const execute = metadata.execute.bind(metadata)
+  let closed = 0
+  vi.spyOn(metadata, 'execute').mockImplementation(async (command, options) => {
+    if (command.type === 'put' && command.items[0]?.place.names[0] === 'a' && closed++ === 0)
+      await closeTransactions({ execute } as never, [command.transactionId!], {})
+    return execute(command, options)
+  })
+  const open = { client: 'test', owner: 'me', canWrite: true, create: true }
+  const { handle } = await node.editing.open('/a', open)
+  await handle.named.file.write(0, [{ length: 100, bytes: randomBytes(100, 1) }])
+  valuesOf(await behindFirst(() => [node.editing.sync(handle)]))
+  expect(closed).toBe(2)
+  expect(await bytesAt(node, '/a')).toHaveLength(100)
+})
+
+test('a durable bundle is committed even if the next one waits for free space', async () => {
+  const { world, metadata, stores, put, behindFirst } = await server()
+  const resume = holdUp(stores, () => stores.mock.calls.length > 3)
+  const ending = behindFirst(
+    () => [put('/stuck')],
+    () => {
+      world.isMakingRoom = true
+    },
+  )
+  await expect.poll(() => putsOf(metadata).length, { timeout: 20_000 }).toBe(1)
+  resume()
+  valuesOf(await ending)
+})
+
+test('a tiny file passes a bundle that waits for free space', async () => {
+  const { world, metadata, stores, put } = await server()
+  world.isMakingRoom = true
+  const resume = holdUp(stores, (chunks) => chunks.some(({ bytes }) => bytes.length > 100_000))
+  const photo = put('/photo', 3e6)
+  await expect.poll(() => stores.mock.calls.length).toBeGreaterThan(0)
+  const note = put('/note')
+  await expect.poll(() => putsOf(metadata).length, { timeout: 20_000 }).toBe(1)
+  expect(await note).toMatchObject({ copies: 3 })
+  resume()
+  await photo
+})
+
+test('a folder put goes on if its oldest report needs an entry that is being held back', async () => {
+  const { world, node, stores } = await server()
+  // The time of `a` is restored once its file is committed. By then, the walk has reached its limit
+  // of 8,192 reports, and the next group has data but is not full.
+  const top = tempDir()
+  for (const name of ['a', 'b']) mkdirSync(join(top, name))
+  writeFileSync(join(top, 'a', 'file'), 'first')
+  for (let n = 0; n < 8300; n++) {
+    const path = join(top, 'b', `${n}`.padStart(4, '0'))
+    if (n % 100 === 0) writeFileSync(path, `${n}`)
+    else symlinkSync('target', path)
+  }
+  // Holders that are making room are not given up, however long the walk takes.
+  world.isMakingRoom = true
+  const resume = holdUp(stores, () => true)
+  const paced = vi.spyOn(node.writes, 'readyForSmall').mock.calls
+  const source = { path: top, dev: '', ino: '' }
+  const putting = collect(node.namespace.putPath(source, '/top', { recursive: true }))
+  await expect.poll(() => paced.length, { timeout: 20_000 }).toBeGreaterThanOrEqual(8190)
+  for (let n = 0; n < 200; n++) await turn()
+  resume()
+  expect((await putting).at(-1)).toMatchObject({ type: 'summary', files: 84, failed: 0 })
+})
+
 test('stopping ends the uploads that are queued or being stored, and commits none', async () => {
   const { node, metadata, stores, entered, put } = await server()
   stores.mockImplementation((_peerId, _lease, _chunks, { signal } = {}) =>
@@ -390,6 +459,24 @@ test('callers take turns, however many changes one of them has', () => {
   })
   expect(taken).toEqual(['ann x 1', 'bob x 1', 'ann y 1', 'bob x 2', 'ann z 1', 'ann x 2'])
 })
+
+/** Holds up the chosen messages to the holders, until the returned function is called. */
+function holdUp(
+  stores: Mock<NamespaceWorld['onStore']>,
+  isChosen: (chunks: readonly NewChunk[]) => boolean,
+): () => void {
+  const store = stores.getMockImplementation()!
+  let resume = () => {}
+  const held = new Promise<void>((resolve) => {
+    resume = resolve
+  })
+  onTestFinished(resume)
+  stores.mockImplementation(async (...call) => {
+    if (isChosen(call[2])) await held
+    return store(...call)
+  })
+  return resume
+}
 
 function folder(path: string) {
   const attributes = unsetAttributes('directory', 0n)
