@@ -6,6 +6,7 @@ import { DpsError, raceSignal } from '../../src/base/index.js'
 import { HashPool } from '../../src/content/index.js'
 import { Buckets } from '../../src/drive/index.js'
 import { fileItem } from '../../src/drive/namespace/put-file.js'
+import type { PutEvent } from '../../src/drive/namespace/types.js'
 import { smallTree } from '../../src/ingest/index.js'
 import {
   BUNDLES_LEVEL,
@@ -330,26 +331,43 @@ test('a tiny file passes a bundle that waits for free space', async () => {
 
 test('a folder put goes on if its oldest report needs an entry that is being held back', async () => {
   const { world, node, stores } = await server()
-  // The time of `a` is restored once its file is committed. By then, the walk has reached its limit
+  // The time of `a` is restored once its photo is committed. By then, the walk has reached its limit
   // of 8,192 reports, and the next group has data but is not full.
   const top = tempDir()
   for (const name of ['a', 'b']) mkdirSync(join(top, name))
-  writeFileSync(join(top, 'a', 'file'), 'first')
-  for (let n = 0; n < 8300; n++) {
+  writeFileSync(join(top, 'a', 'photo'), randomBytes(3e6, 1))
+  for (let n = 0; n < 8400; n++) {
     const path = join(top, 'b', `${n}`.padStart(4, '0'))
-    if (n % 100 === 0) writeFileSync(path, `${n}`)
+    if (n % 20 === 0) writeFileSync(path, 'x'.repeat(7))
     else symlinkSync('target', path)
   }
   // Holders that are making room are not given up, however long the walk takes.
   world.isMakingRoom = true
-  const resume = holdUp(stores, () => true)
+  const resumeNotes = holdUp(stores, (chunks) => chunks.some(({ bytes }) => bytes.length === 7))
+  const resumePhoto = holdUp(stores, () => true)
   const paced = vi.spyOn(node.writes, 'readyForSmall').mock.calls
+  const events: PutEvent[] = []
   const source = { path: top, dev: '', ino: '' }
-  const putting = collect(node.namespace.putPath(source, '/top', { recursive: true }))
-  await expect.poll(() => paced.length, { timeout: 20_000 }).toBeGreaterThanOrEqual(8190)
-  for (let n = 0; n < 200; n++) await turn()
-  resume()
-  expect((await putting).at(-1)).toMatchObject({ type: 'summary', files: 84, failed: 0 })
+  const putting = (async () => {
+    for await (const event of node.namespace.putPath(source, '/top', { recursive: true }))
+      events.push(event)
+  })()
+  putting.catch(() => {})
+  const walkStands = async () => {
+    const before = paced.length
+    for (let n = 0; n < 2000; n++) await turn()
+    return before >= 8190 && paced.length === before
+  }
+  await expect.poll(walkStands).toBe(true)
+  resumePhoto()
+  await expect
+    .poll(() => events.some((event) => event.type === 'added' && event.path === '/top/a/photo'))
+    .toBe(true)
+  await expect.poll(walkStands).toBe(true)
+  resumeNotes()
+  await expect
+    .poll(() => events.at(-1), { timeout: 30_000 })
+    .toMatchObject({ type: 'summary', files: 421, failed: 0 })
 })
 
 test('stopping ends the uploads that are queued or being stored, and commits none', async () => {
