@@ -22,13 +22,7 @@ import type {
   NodeMode,
 } from '../api-protocol/index.js'
 import type { AbortOptions, DpsError, WorkerStatus } from '../base/index.js'
-import type {
-  Namespace,
-  OpenFiles,
-  PathInfo,
-  PublicBucket,
-  Quotas,
-} from '../drive/index.js'
+import type { Namespace, OpenFiles, PathInfo, PublicBucket, Quotas } from '../drive/index.js'
 import type {
   AlertChannels,
   Balancer,
