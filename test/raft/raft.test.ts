@@ -131,6 +131,16 @@ test('raft: a configuration change carries the commit index of the previous one'
   expect(cluster.raft('b').status()).toMatchObject({ committed: 2, lastIndex: 3 })
 })
 
+test('raft: only the voters are asked to confirm a read', () => {
+  const cluster = led()
+  cluster.add('d', emptyDisk(configurationOf(['a', 'b', 'c'])))
+  const raft = cluster.raft('a')
+  raft.proposeConfChange({ kind: 'addLearner', id: 'd', context: bytes('') })
+  cluster.settle()
+  raft.readIndex('r')
+  expect(types(raft.takeAppends())).toEqual(['heartbeat b', 'heartbeat c'])
+})
+
 test('raft: a follower that reads gets the commit index without a tick', () => {
   const { cluster, propose } = streaming()
   const deliver = cluster.deliver.bind(cluster)

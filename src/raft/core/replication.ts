@@ -94,11 +94,12 @@ export function resumeSnapshot(state: RaftState, to: NodeId, progress: MemberPro
  * Sends a heartbeat to every other member. If reads are pending, the heartbeat carries the latest
  * read round.
  */
-export function sendHeartbeats(state: RaftState): void {
+export function sendHeartbeats(state: RaftState, { votersOnly = false } = {}): void {
   const { tracker, leadership, log } = state
   assert(leadership !== undefined, 'only a leader sends heartbeats')
   const round = leadership.reads.size > 0 ? leadership.reads.round : 0
   for (const id of tracker.others(state.id)) {
+    if (votersOnly && !tracker.isVoter(id)) continue
     const progress = tracker.progress.get(id)!
     // Cap the commit index at `match`, because the member's later entries may come from other
     // leaders.
@@ -157,7 +158,8 @@ function startReads(state: RaftState): void {
   if (!leadership?.reads.hasWaiting || !hasCommittedInTerm(state)) return
   const round = leadership.reads.startRound(state.log.committed)
   tracker.progress.get(state.id)!.confirmedRound = round
-  sendHeartbeats(state)
+  // A learner's reply confirms nothing.
+  sendHeartbeats(state, { votersOnly: true })
   confirmReads(state)
 }
 
