@@ -82,3 +82,32 @@ test.for([1000, SMALL_BYTES])(
     }
   },
 )
+
+test('a WebDAV upload asks the voters once, and parallel transfers create their folder once', async () => {
+  const { node } = await startPeer('a')
+  const headers = { authorization: `Bearer ${node.api.token}` }
+  const send = async (method: string, path: string) =>
+    (await fetch(`${node.api.url}/dav${path}`, { method, headers })).status
+  const { execute } = MetadataClient.prototype
+  const read = vi.spyOn(MetadataClient.prototype, 'read')
+  // Background work passes neither of these options.
+  const reads = () =>
+    read.mock.calls.filter(([how]) => how && !how.stale && ('onStale' in how || 'requestId' in how))
+  let puts = 0
+  let racers = 0
+  vi.spyOn(MetadataClient.prototype, 'execute').mockImplementation(async function (
+    this: MetadataClient,
+    ...call
+  ) {
+    if (call[0].type === 'put') puts++
+    await expect.poll(() => reads().length).toBeGreaterThanOrEqual(racers)
+    return execute.apply(this, call)
+  })
+  onTestFinished(() => void vi.restoreAllMocks())
+
+  expect([await send('MKCOL', '/a'), await send('PUT', '/a/file')]).toEqual([201, 201])
+  expect([reads().length, puts]).toEqual([2, 2])
+  racers = 2 + 4
+  const statuses = await Promise.all([1, 2, 3, 4].map(() => send('MKCOL', '/b')))
+  expect([statuses.sort(), puts]).toEqual([[201, 405, 405, 405], 3])
+})

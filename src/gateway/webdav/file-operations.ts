@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
+import { raceSignal } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import { hashing } from '../../drive/index.js'
 import { keptAttributes } from '../../metadata/index.js'
@@ -20,6 +21,7 @@ import {
   headerOf,
   mayOverwrite,
   notFound,
+  type Reread,
   readBytes,
   sendStatus,
   sendWritten,
@@ -28,6 +30,10 @@ import {
 
 /** Maximum number of body bytes that are read from a request that should not have a body. */
 const BODY_BYTES_MAX = 64 * 1024
+const REREAD: Reread = { stale: true }
+
+/** For each folder that a MKCOL is creating, a promise that resolves once that has ended. */
+const creating = new Map<string, Promise<void>>()
 
 /**
  * Handles GET and HEAD by sending the file at the request's path. Folders are rejected with 405.
@@ -81,10 +87,10 @@ export async function writeFile(
   if (before?.kind === 'directory' || path === '/') throw new DavError(405, `${path} is a folder`)
   // Nextcloud's iOS app doesn't create the folders for its photos.
   const makesFolders = headerOf(request, 'x-nc-webdav-auto-mkcol') === '1'
-  if (!makesFolders) await checkParent(request, path)
-  await checkLocks(request, [path], { isMember: before === undefined })
+  if (!makesFolders) await checkParent(request, path, REREAD)
+  await checkLocks(request, [path], { ...REREAD, isMember: before === undefined })
   const expected = expectedVersion(request, before)
-  if (makesFolders && (await statOf(request, posix.dirname(path)))?.kind !== 'directory')
+  if (makesFolders && (await statOf(request, posix.dirname(path), REREAD))?.kind !== 'directory')
     await namespace.mkdir(posix.dirname(path), { parents: true }, call.options)
   const mtimeNs = mtimeIn(headerOf(request, 'x-oc-mtime'))
   await write({ ...expected, attributes: mtimeNs ? { mtimeNs } : {} })
@@ -143,11 +149,21 @@ export async function mkcol(request: DavRequest): Promise<void> {
   if ((await readBytes(request, BODY_BYTES_MAX)).byteLength > 0) {
     throw new DavError(415, 'MKCOL does not accept a request body')
   }
-  if ((await statOf(request, path)) !== undefined) throw new DavError(405, `${path} already exists`)
-  await checkParent(request, path)
-  expectedVersion(request, undefined)
-  await checkLocks(request, [path], { isMember: true })
-  await namespace.mkdir(path, {}, call.options)
+  // Parallel transfers all create their folder first. One command is enough for them.
+  for (;;) {
+    if ((await statOf(request, path)) !== undefined)
+      throw new DavError(405, `${path} already exists`)
+    await checkParent(request, path, REREAD)
+    expectedVersion(request, undefined)
+    await checkLocks(request, [path], { ...REREAD, isMember: true })
+    const other = creating.get(path)
+    if (other === undefined) break
+    await raceSignal(other, call.options.signal)
+  }
+  const made = namespace.mkdir(path, {}, call.options)
+  const forget = () => void creating.delete(path)
+  creating.set(path, made.then(forget, forget))
+  await made
   await sendWritten(request, path, 201)
 }
 

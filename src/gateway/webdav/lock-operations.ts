@@ -12,6 +12,7 @@ import {
   depthOf,
   headerOf,
   pathOfLink,
+  type Reread,
   readDocument,
   sendStatus,
   statOf,
@@ -143,7 +144,7 @@ export async function unlock(request: DavRequest): Promise<void> {
 export async function checkLocks(
   request: DavRequest,
   paths: readonly string[],
-  options: { isMember?: boolean; isWithBelow?: boolean } = {},
+  options: Reread & { isMember?: boolean; isWithBelow?: boolean } = {},
 ): Promise<void> {
   const submitted = await checkConditions(request)
   const { locks, call } = request
@@ -162,9 +163,13 @@ export async function checkLocks(
  * Checks that the parent folder of a path exists.
  * @throws DavError 409 if it doesn't
  */
-export async function checkParent(request: DavRequest, path: string): Promise<void> {
+export async function checkParent(
+  request: DavRequest,
+  path: string,
+  options?: Reread,
+): Promise<void> {
   const parent = path.slice(0, path.lastIndexOf('/')) || '/'
-  if ((await statOf(request, parent))?.kind === 'directory') return
+  if ((await statOf(request, parent, options))?.kind === 'directory') return
   throw new DavError(409, `the folder ${parent} does not exist`)
 }
 

@@ -193,6 +193,15 @@ export async function readDocument(
   return bytes.byteLength === 0 ? undefined : parseDocument(bytes.toString(), root, namespace)
 }
 
+/** Options of a read that follows another one in the same request. */
+export interface Reread {
+  /**
+   * Skips the round trip to the other voters. The replica already has every change that was
+   * acknowledged before the request arrived, but maybe not those that the request has made.
+   */
+  stale?: boolean
+}
+
 /**
  * Returns the entry at a path, or undefined if there is none. Symlinks are treated as missing,
  * because WebDAV can't represent them.
@@ -200,9 +209,10 @@ export async function readDocument(
 export async function statOf(
   { namespace, call }: Pick<DavRequest, 'namespace' | 'call'>,
   path: string,
+  options: Reread = {},
 ): Promise<PathInfo | undefined> {
   try {
-    const info = await namespace.stat(path, { ...call.options, scope: call.scope })
+    const info = await namespace.stat(path, { ...call.options, ...options, scope: call.scope })
     return info.kind === 'symlink' ? undefined : info
   } catch (error) {
     // A path under a file doesn't exist either.
