@@ -79,7 +79,9 @@ export class CaptureTimeIndexer extends WorkerPart {
   #indexed: FeedPosition | undefined
   /** Feed position up to which all changes are either indexed or queued. */
   #seen: FeedPosition | undefined
-  #round: { position: FeedPosition; files: AsyncIterator<PathInfo[]> } | undefined
+  #round:
+    | { position: FeedPosition; files: AsyncIterator<PathInfo[]>; hasSpace?: boolean }
+    | undefined
   #isFollowing = false
 
   constructor(components: CaptureTimeIndexerComponents) {
@@ -106,11 +108,14 @@ export class CaptureTimeIndexer extends WorkerPart {
       this.#waiting = new Map()
     }
     if (this.#round === undefined) return undefined
-    if (!(await this.#components.hasFreeSpace())) return FULL_DISK_RETRY_MS
+    this.#round.hasSpace ||= await this.#components.hasFreeSpace()
+    if (!this.#round.hasSpace) return FULL_DISK_RETRY_MS
     const { position, files } = this.#round
     try {
       const { done, value } = await files.next()
       if (!done) {
+        // Most steps find no photo, and measuring the disks would be their main cost.
+        if (value.length > 0) this.#round.hasSpace = false
         await timesOf(this.#components, driveFiles(value), {
           ...READING,
           call: { signal, stale: true },
