@@ -45,6 +45,7 @@ import {
   namespaceTotals,
   PlacementChanges,
   readCluster,
+  transactionOf,
   transactions,
   type View,
 } from '../../metadata/index.js'
@@ -72,6 +73,8 @@ const GATHER_MS = 100
  */
 const STREAM_CHANGES = 4
 const GATHER_MS_MAX = 3_200
+/** Pause that ends a stream. The bundles of an import are up to a second apart on slow disks. */
+const STREAM_PAUSE_MS = 1_500
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 10_000
 /** Interval at which a running import is polled for completion. */
@@ -176,6 +179,8 @@ export class PlacementSync implements Part, LocalPlacements {
   readonly #checker: PacedWorker
   #checkSteps = 0
   #gatherMs = GATHER_MS
+  /** Monotonic time at which the current stream ends, unless more changes arrive. */
+  #streamEndMs = 0
   #waiting: (() => void)[] = []
 
   constructor(components: PlacementSyncComponents, { peerId, lazy = false }: PlacementSyncInit) {
@@ -365,7 +370,12 @@ export class PlacementSync implements Part, LocalPlacements {
 
   #wakeSoon(): void {
     if (this.#isUrgent()) this.#worker.wake()
-    else this.#worker.wakeWithin(this.#gatherMs)
+    else this.#worker.wakeWithin(this.#delayMs())
+  }
+
+  #delayMs(): number {
+    if (systemTime.clock.monotonicMs() > this.#streamEndMs) this.#gatherMs = GATHER_MS
+    return this.#gatherMs
   }
 
   #isUrgent(): boolean {
@@ -421,15 +431,17 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#busy = true
     this.#steps++
     const found = Math.max(this.#changes.size, this.#ended.length, this.#committed.length)
-    const isStream = found >= STREAM_CHANGES && found < BATCH && !this.#isUrgent()
-    this.#gatherMs = isStream ? Math.min(2 * this.#gatherMs, GATHER_MS_MAX) : GATHER_MS
+    if (found >= BATCH || this.#isUrgent()) this.#gatherMs = GATHER_MS
+    else if (found >= STREAM_CHANGES) {
+      this.#gatherMs = Math.min(2 * this.#gatherMs, GATHER_MS_MAX)
+      this.#streamEndMs = systemTime.clock.monotonicMs() + this.#gatherMs + STREAM_PAUSE_MS
+    }
     await this.#step(options)
     if (!this.#compare) await this.#position.save()
     this.#busy = false
     this.#notifyWaiting()
-    // After a stream of changes, one more step runs to detect that the stream has ended.
-    if (this.#isIdle() && !isStream) return undefined
-    return this.#compare ? 0 : this.#gatherMs
+    if (this.#isIdle()) return undefined
+    return this.#compare ? 0 : this.#delayMs()
   }
 
   async #step(options: { signal: AbortSignal }): Promise<void> {
@@ -694,7 +706,11 @@ export class PlacementSync implements Part, LocalPlacements {
     const { clusterId } = metadata.status()
     // Transactions from a cluster that this node has left can no longer commit anything.
     const own = open.filter((transaction) => transaction.clusterId === clusterId)
-    const ids = own.map(({ transactionId }) => transactionId)
+    // Usually the commit has already closed the transaction, and another command would cost a flush.
+    const view = await metadata.read({ ...options, stale: true })
+    const ids = own
+      .map(({ transactionId }) => transactionId)
+      .filter((id) => view.appliedIndex < id || transactionOf(view, id) !== undefined)
     await closeTransactions(metadata, ids, { ...options, clusterId })
     await metadata.read(options)
   }
