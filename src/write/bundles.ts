@@ -32,7 +32,7 @@ import {
 } from './extent-writer.js'
 
 /** Minimum size, in bytes, of a coded extent. Each one adds several rows to the state. */
-export const CODED_BYTES_MIN = 1024 * 1024
+const CODED_BYTES_MIN = 1024 * 1024
 
 /** A small file that is in memory. */
 export interface BundledFile {

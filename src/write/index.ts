@@ -8,13 +8,18 @@
  * healing).
  */
 export { loadedRuns, withOwnBytes } from './blocks.js'
-export { CODED_BYTES_MIN } from './bundles.js'
 export type { WrittenFile } from './commits.js'
 export { deadBytesOn } from './compaction.js'
 export { SMALL_BYTES } from './extent-writer.js'
 export { FileWriter } from './file-writer.js'
 export type { ClusterNode } from './holder-choice.js'
-export { BUNDLE_ENTRIES, isEntryRejected, type SmallPut, type SmallPutResult } from './intake.js'
+export {
+  BUNDLE_ENTRIES,
+  bundleBytes,
+  isEntryRejected,
+  type SmallPut,
+  type SmallPutResult,
+} from './intake.js'
 export type { LocalPlacements, TransactionName } from './local-placements.js'
 export { moveContents, moveOffSegments } from './move-contents.js'
 export { type Committed, putOne } from './put-command.js'

@@ -15,7 +15,7 @@
  * See docs/internals/writing-and-reading.md#the-intake-for-small-files.
  */
 import { setMaxListeners } from 'node:events'
-import { type AbortOptions, DpsError, raceSignal, toDpsError } from '../base/index.js'
+import { type AbortOptions, DpsError, memoryFor, raceSignal, toDpsError } from '../base/index.js'
 import { cidOfBytes } from '../content/index.js'
 import {
   type Caller,
@@ -59,6 +59,9 @@ import type { WantedCopies } from './wanted-copies.js'
 
 /** Number of full bundles that fit into the memory, so that some are sent while others are synced. */
 const BUNDLES_AT_ONCE = 4
+/** Returns the size, in bytes, at which a bundle is full. */
+export const bundleBytes = (memoryBytes = memoryFor('smallFiles')): number =>
+  memoryBytes / BUNDLES_AT_ONCE
 /** Number of entries at which a bundle is full. */
 export const BUNDLE_ENTRIES = PUT_ITEMS_MAX / 2
 /** Encoded size of the entries at which a bundle is full. The rest of a command is for the holders. */
@@ -68,7 +71,7 @@ const BUNDLE_ITEM_BYTES = PUT_BYTES_MAX / 2
 const WAVE = {
   /** More clients than this keep the disks busy anyway, and are faster in several groups. */
   clientsMax: 16,
-  /** If a bundle is stored faster than this, its flush is not worth saving. */
+  /** If a bundle is faster than this, its flushes are not worth saving. */
   waitMsMin: 8,
   waitMsMax: 200,
   /** Time after their responses within which the clients are expected back. */
@@ -198,8 +201,8 @@ interface Wave {
   /** The key of their lane. */
   key: string
   clients: number
-  /** How long it took to store their last bundle. */
-  storeMs: number
+  /** How long it took to store and commit their last bundle. */
+  bundleMs: number
   endedMs: number
 }
 
@@ -421,7 +424,7 @@ export class Intake {
     return (
       entries >= BUNDLE_ENTRIES ||
       itemBytes >= BUNDLE_ITEM_BYTES ||
-      sizeBytes >= this.#memoryBytes / BUNDLES_AT_ONCE
+      sizeBytes >= bundleBytes(this.#memoryBytes)
     )
   }
 
@@ -449,12 +452,12 @@ export class Intake {
       this.#wave = undefined
       this.#startBundles(lane)
     }
-    lane.timer ??= setTimeout(giveUp, Math.min(wave.storeMs, WAVE.waitMsMax))
+    lane.timer ??= setTimeout(giveUp, Math.min(wave.bundleMs, WAVE.waitMsMax))
     return true
   }
 
   #noteWave(wave: Omit<Wave, 'endedMs'>): void {
-    if (wave.clients <= WAVE.clientsMax && wave.storeMs >= WAVE.waitMsMin)
+    if (wave.clients <= WAVE.clientsMax && wave.bundleMs >= WAVE.waitMsMin)
       this.#wave = { ...wave, endedMs: performance.now() }
     else if (this.#wave?.key === wave.key) this.#wave = undefined
   }
@@ -503,8 +506,10 @@ export class Intake {
           await raceSignal(next.stored.promise, signal).finally(() => clearTimeout(timer))
         }
         const clients = clientsOf(lane)
+        const commitStartMs = performance.now()
         await this.#commitAll(bundle, use, files)
-        this.#noteWave({ key: lane.key, clients, storeMs })
+        const bundleMs = storeMs + performance.now() - commitStartMs
+        this.#noteWave({ key: lane.key, clients, bundleMs })
       })
     } catch (error) {
       for (const { failed } of bundle.entries) failed(error)
@@ -629,10 +634,11 @@ function newLane(key: string, wanted: WantedCopies | undefined): Lane {
   }
 }
 
-/** Counts those who wait for a lane's bundles. All entries of a `SharedChange` are from one client. */
+/** Counts the requests that wait for a lane's bundles. Only a `SharedChange` has several entries in one. */
 function clientsOf({ bundles }: Lane): number {
   const entries = [...bundles].flatMap((bundle) => bundle.entries)
-  return new Set(entries.map((entry) => sharedChangeOf(entry.put) ?? entry)).size
+  const requestOf = ({ put }: Entry) => (sharedChangeOf(put) ? (put.requestId ?? put.change) : put)
+  return new Set(entries.map(requestOf)).size
 }
 
 function dequeue(entry: Entry): void {

@@ -2,7 +2,7 @@
 /** Small files that arrive together are erasure coded as they arrive, and share their extents. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import {
   BUNDLES_LEVEL,
@@ -110,6 +110,47 @@ test('the holder of a slice does no work for each file in it', async () => {
   await collect(node.namespace.putPath({ path, dev: '', ino: '' }, '/', options))
   await node.placementSync.settled()
   expect(unplace.mock.calls.flatMap(([cids]) => cids)).toEqual([])
+})
+
+test('a local folder fills its bundles, even if the disks are idle', async () => {
+  const { put } = await server()
+  const extents = await put(files(12, 3e6))
+  expect(extents.map(({ contents }) => contents)).toEqual([6, 6])
+})
+
+/** A node that holds one of the three slices of each photo. */
+async function holder() {
+  const it = await NamespaceWorld.create()
+  it.addHolders(2)
+  await it.metadata.execute({ type: 'raiseLevel', level: BUNDLES_LEVEL })
+  return { metadata: it.metadata, node: await it.start() }
+}
+
+test('the holder of a slice does not close a transaction that the commit has closed', async () => {
+  const { metadata, node } = await holder()
+  await putBytes(node, '/photo', randomBytes(3e6, 1), { policy: '2+1' })
+  await node.placementSync.settled()
+  expect(metadata.commands.at(-1)).toMatchObject({ type: 'put', closes: true })
+})
+
+test('a holder records the bundles of a slow import together', async () => {
+  const { node } = await holder()
+  const place = vi.spyOn(node.references, 'place')
+  const turns = async () => {
+    for (let n = 0; n < 200; n++) await new Promise(setImmediate)
+  }
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  onTestFinished(() => void vi.useRealTimers())
+  for (let n = 0; n < 20; n++) {
+    await Promise.all(
+      [1, 2, 3, 4].map((at) => putBytes(node, `/${n}-${at}`, randomBytes(10, 4 * n + at))),
+    )
+    for (let ms = 0; ms < 1200; ms += 100) {
+      vi.advanceTimersByTime(100)
+      await turns()
+    }
+  }
+  expect(place.mock.calls.length).toBeLessThan(15)
 })
 
 test('a few tiny files get full copies', async () => {

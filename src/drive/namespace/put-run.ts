@@ -58,7 +58,7 @@ import { type RequestIds, requestIdsOf, type UserDelays } from '../../observabil
 import type { ChunkStore, NewChunk } from '../../store/index.js'
 import {
   BUNDLE_ENTRIES,
-  CODED_BYTES_MIN,
+  bundleBytes,
   type Committed,
   type FileWriter,
   isEntryRejected,
@@ -88,12 +88,6 @@ const REPORTS_AHEAD_MAX = 8192
  * other nodes survives an interrupted put.
  */
 const DRAFT_BYTES_MIN = 4 * EXTENT_BYTES
-
-/**
- * Size, in bytes, of the groups in which files go to the intake under an erasure code. The intake never
- * waits for more files, so on idle disks a trickle of tiny ones would be stored as full copies first.
- */
-const GROUP_BYTES = 2 * CODED_BYTES_MIN
 
 export interface PutRunComponents {
   writes: Pick<Writes, 'begin' | 'isKept' | 'putSmall' | 'readyForSmall' | 'nodes' | 'copiesOnline'>
@@ -398,7 +392,11 @@ export class PutRun {
     }
   }
 
-  /** Adds an entry to the next group for the intake, and resolves once it is committed. */
+  /**
+   * Adds an entry to the next group for the intake, and resolves once it is committed. Under an
+   * erasure code, a group fills a bundle. The intake can't know that more files will follow, so on
+   * idle disks it would flush for every few of them, and store tiny ones as full copies first.
+   */
   #toIntake(item: PutItem, blocks?: readonly NewChunk[]): Promise<SmallPutResult> {
     const { wanted, caller, change, clusterId, signal } = this.#init
     const put = { clusterId, item, blocks, wanted, caller, change, ...requestIdsOf(this.#init) }
@@ -407,7 +405,7 @@ export class PutRun {
       group.starts.push(() => resolve(this.#components.writes.putSmall(put, { signal })))
     })
     for (const { bytes } of blocks ?? []) group.sizeBytes += bytes.length
-    const isFull = group.sizeBytes >= GROUP_BYTES || group.starts.length >= BUNDLE_ENTRIES
+    const isFull = group.sizeBytes >= bundleBytes() || group.starts.length >= BUNDLE_ENTRIES
     // Only data is worth holding back, and whatever must stay in order with it.
     const mayWait = group.sizeBytes > 0 && wanted.code !== undefined && this.#pauses === 0
     if (isFull || !mayWait) this.#handOver()
