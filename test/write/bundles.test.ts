@@ -142,9 +142,7 @@ test('a holder records the bundles of a slow import together', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
   onTestFinished(() => void vi.useRealTimers())
   for (let n = 0; n < 20; n++) {
-    await Promise.all(
-      [1, 2, 3, 4].map((at) => putBytes(node, `/${n}-${at}`, randomBytes(10, 4 * n + at))),
-    )
+    await putBytes(node, `/${n}`, randomBytes(3e6, n + 1), { policy: '2+1' })
     for (let ms = 0; ms < 1200; ms += 100) {
       vi.advanceTimersByTime(100)
       await turns()

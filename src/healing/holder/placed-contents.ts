@@ -70,12 +70,14 @@ export class PlacedContents {
   /**
    * Records placements as public or private according to `view`. Checks the disk for the chunks of
    * newly placed objects, and tells the listeners which objects are complete.
+   *
+   * @returns whether there were new objects, and a write had already stored all of them here
    */
-  async place(view: View, cids: readonly CID[], options: AbortOptions = {}): Promise<void> {
+  async place(view: View, cids: readonly CID[], options: AbortOptions = {}): Promise<boolean> {
     const { references } = this.#components
     const placements = await references.placements(cids)
     const added = cids.filter((_, i) => placements[i] === undefined)
-    if (added.length > 0) await this.#add(view, added, options)
+    const wereWritten = added.length > 0 && (await this.#add(view, added, options))
     const known = cids.filter((_, i) => placements[i] !== undefined)
     if (known.length > 0) await this.#report(view, known)
     const changed = cids.filter((cid, i) => {
@@ -84,6 +86,7 @@ export class PlacedContents {
       return was.isPublic !== isPublic(view, cid) || was.isSegment !== isSegment(view, cid)
     })
     await this.record(view, changed)
+    return wereWritten
   }
 
   /**
@@ -102,7 +105,8 @@ export class PlacedContents {
     for (const listener of this.#onAdded) listener(view, cids, true)
   }
 
-  async #add(view: View, cids: readonly CID[], options: AbortOptions): Promise<void> {
+  /** Returns whether all of the objects are complete. */
+  async #add(view: View, cids: readonly CID[], options: AbortOptions): Promise<boolean> {
     const { references, store } = this.#components
     const lease = await references.openLease({
       ttlMs: LEASE_TTL_MS,
@@ -125,6 +129,7 @@ export class PlacedContents {
       if (absent.length > 0) await references.incomplete.add(absent)
       const isAll = complete.length === cids.length
       for (const listener of this.#onAdded) listener(view, complete, isAll)
+      return isAll
     } finally {
       await lease.release()
     }

@@ -69,7 +69,8 @@ const BATCH = 512
 const GATHER_MS = 100
 /**
  * Minimum number of changes per sync step that counts as a continuous stream. During a stream, the
- * batching delay doubles up to `GATHER_MS_MAX`, because each step ends with a synced write.
+ * batching delay doubles up to `GATHER_MS_MAX`, because each step ends with a synced write. A
+ * single change counts too if a write has stored its data here, because it may be a whole bundle.
  */
 const STREAM_CHANGES = 4
 const GATHER_MS_MAX = 3_200
@@ -181,6 +182,8 @@ export class PlacementSync implements Part, LocalPlacements {
   #gatherMs = GATHER_MS
   /** Monotonic time at which the current stream ends, unless more changes arrive. */
   #streamEndMs = 0
+  /** Whether the running step has recorded objects that a write had stored here. */
+  #foundWrites = false
   #waiting: (() => void)[] = []
 
   constructor(components: PlacementSyncComponents, { peerId, lazy = false }: PlacementSyncInit) {
@@ -431,12 +434,18 @@ export class PlacementSync implements Part, LocalPlacements {
     this.#busy = true
     this.#steps++
     const found = Math.max(this.#changes.size, this.#ended.length, this.#committed.length)
-    if (found >= BATCH || this.#isUrgent()) this.#gatherMs = GATHER_MS
-    else if (found >= STREAM_CHANGES) {
-      this.#gatherMs = Math.min(2 * this.#gatherMs, GATHER_MS_MAX)
+    const isHurried = found >= BATCH || this.#isUrgent()
+    const gatheredMs = this.#gatherMs
+    const extendStream = () => {
+      if (isHurried) return
+      this.#gatherMs = Math.min(2 * gatheredMs, GATHER_MS_MAX)
       this.#streamEndMs = systemTime.clock.monotonicMs() + this.#gatherMs + STREAM_PAUSE_MS
     }
+    if (isHurried) this.#gatherMs = GATHER_MS
+    if (found >= STREAM_CHANGES) extendStream()
+    this.#foundWrites = false
     await this.#step(options)
+    if (this.#foundWrites) extendStream()
     if (!this.#compare) await this.#position.save()
     this.#busy = false
     this.#notifyWaiting()
@@ -632,9 +641,9 @@ export class PlacementSync implements Part, LocalPlacements {
       // A stale read is enough, because the local replica already has these changes. A linearizable
       // read follows before anything is dropped.
       const view = await this.#components.metadata.read({ ...options, stale: true })
-      const placed = new Batch((cids) => {
+      const placed = new Batch(async (cids) => {
         const others = cids.filter((cid) => !this.#placing.has(keyOf(cid)))
-        return this.#placed.place(view, others, options)
+        if (await this.#placed.place(view, others, options)) this.#foundWrites = true
       })
       // The holder of a slice also sees the changes of the extent's files, which it never records.
       const gone = new Batch(async (cids) => {
