@@ -8,7 +8,8 @@
  *    the same turn of the event loop. Clients that wait for their responses thereby fall into step.
  *    They would otherwise form two groups that alternate forever, and pay for each flush twice.
  * 3. When such clients return, the first waits for the others, but no longer than a bundle of its own
- *    would take. A client that is alone never starts a timer.
+ *    would take. A client that is alone never waits, unless it is in the middle of a folder upload
+ *    (see `SmallPut.expectsMore`).
  * 4. A command has one caller and one number for `undo`, so a bundle needs one for each caller and
  *    change. Commands that are proposed together share a flush of the log.
  *
@@ -79,6 +80,8 @@ const WAVE = {
 }
 /** Maximum size of a file that may pass the puts that wait for free space. See `WaitingPuts`. */
 const PASSING_BYTES_MAX = 256 * 1024
+/** Pause, in milliseconds, after which the files that a sender was expected to add are given up. */
+const MORE_MS = 300
 /** A version that no entry ever has. The cluster rejects an item that expects it. */
 const IMPOSSIBLE_VERSION = Number.MAX_SAFE_INTEGER
 
@@ -104,6 +107,11 @@ export interface SmallPut extends RequestIds {
    * @default a change of its own
    */
   change?: SharedChange | 'any' | undefined
+  /**
+   * Set if the sender is sending more files without waiting for this one. The entry then waits until
+   * its bundle is full, an entry without this flag joins it, or nothing has arrived for a moment.
+   */
+  expectsMore?: boolean | undefined
   /**
    * The cluster in which the put was planned. It fails with ABORTED if this node has moved to another.
    *
@@ -194,6 +202,10 @@ interface Lane {
   isScheduled: boolean
   /** Set while the next bundle waits for the rest of a wave. */
   timer?: NodeJS.Timeout | undefined
+  /** The number of waiting entries without `expectsMore`. */
+  urgent: number
+  /** Set until `MORE_MS` after the latest entry with `expectsMore`. */
+  moreTimer?: NodeJS.Timeout | undefined
 }
 
 /** Clients whose files were just committed together, and who will probably send their next ones. */
@@ -384,6 +396,8 @@ export class Intake {
     const { lane, caller, put } = entry
     lane.waiting.add(caller, put.change, entry)
     count(lane.load, entry, 1)
+    if (put.expectsMore) this.#expectMore(lane)
+    else lane.urgent++
     if (lane.isScheduled) return
     lane.isScheduled = true
     // Entries that arrive in the same turn of the event loop share a bundle.
@@ -391,6 +405,14 @@ export class Intake {
       lane.isScheduled = false
       this.#startBundles(lane)
     })
+  }
+
+  #expectMore(lane: Lane): void {
+    clearTimeout(lane.moreTimer)
+    lane.moreTimer = setTimeout(() => {
+      lane.moreTimer = undefined
+      this.#startBundles(lane)
+    }, MORE_MS)
   }
 
   #watch(entry: Entry): void {
@@ -433,13 +455,21 @@ export class Intake {
     if (this.#awaitsWave(lane)) return
     clearTimeout(lane.timer)
     lane.timer = undefined
-    while (!waiting.isEmpty && storing.size < (this.#isFull(lane.load) ? BUNDLES_AT_ONCE : 1)) {
+    while (!waiting.isEmpty && this.#mayStart(lane)) {
       const bundle = this.#nextBundle(lane)
       bundles.add(bundle)
       storing.add(bundle)
       void this.#run(lane, bundle)
     }
-    if (waiting.isEmpty && bundles.size === 0 && !lane.isScheduled) this.#lanes.delete(lane.key)
+    if (!waiting.isEmpty) return
+    clearTimeout(lane.moreTimer)
+    lane.moreTimer = undefined
+    if (bundles.size === 0 && !lane.isScheduled) this.#lanes.delete(lane.key)
+  }
+
+  #mayStart({ load, storing, urgent, moreTimer }: Lane): boolean {
+    if (this.#isFull(load)) return storing.size < BUNDLES_AT_ONCE
+    return storing.size === 0 && (urgent > 0 || moreTimer === undefined)
   }
 
   /** Checks whether an idle lane should wait for more clients, and if so, limits that wait. */
@@ -631,19 +661,21 @@ function newLane(key: string, wanted: WantedCopies | undefined): Lane {
     storing: new Set(),
     folders: new WeakMap(),
     isScheduled: false,
+    urgent: 0,
   }
 }
 
-/** Counts the requests that wait for a lane's bundles. Only a `SharedChange` has several entries in one. */
+/** Counts those who wait for a lane's bundles. All entries of a `SharedChange` are from one client. */
 function clientsOf({ bundles }: Lane): number {
   const entries = [...bundles].flatMap((bundle) => bundle.entries)
-  const requestOf = ({ put }: Entry) => (sharedChangeOf(put) ? (put.requestId ?? put.change) : put)
-  return new Set(entries.map(requestOf)).size
+  return new Set(entries.map((entry) => sharedChangeOf(entry.put) ?? entry)).size
 }
 
 function dequeue(entry: Entry): void {
-  const { waiting, load } = entry.lane
-  if (waiting.delete(entry.caller, entry.put.change, entry)) count(load, entry, -1)
+  const { lane, caller, put } = entry
+  if (!lane.waiting.delete(caller, put.change, entry)) return
+  count(lane.load, entry, -1)
+  if (!put.expectsMore) lane.urgent--
 }
 
 function count(load: Load, { sizeBytes, itemBytes }: Entry, sign: 1 | -1): void {

@@ -178,6 +178,37 @@ test('four clients on slow disks fall into step, and a client that stays alone w
   expect(await round(1)).toBe(1)
 })
 
+test('the batches of a folder upload fill a bundle, and the last one waits only for a pause', async () => {
+  const { node, entered, flushes, put } = await server()
+  const send = (path: string, data: Uint8Array = new Uint8Array()) => {
+    const kind = data.length > 0 ? ('file' as const) : ('directory' as const)
+    const attributes = unsetAttributes(kind, 0n)
+    const entry = { kind, path, data, attributes, target: '', restores: false }
+    return node.namespace.sync.put([entry], { mayRead: true }, { pass: 'folder' })
+  }
+  await send('/a')
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const photos: Promise<unknown>[] = []
+  const add = async (count: number) => {
+    for (let n = 0; n < count; n++) {
+      const before = entered.length
+      photos.push(send(`/a/${photos.length}`, randomBytes(3e6, 100 + photos.length)))
+      while (entered.length === before) await turn()
+      for (let n = 0; n < 20; n++) await turn()
+    }
+  }
+  await add(7)
+  await Promise.all(photos.slice(0, 6))
+  expect(flushes.syncs).toBe(3)
+  // Somebody else's file doesn't wait.
+  await Promise.all([put('/other'), photos[6]])
+  await add(1)
+  vi.advanceTimersByTime(300)
+  await photos[7]
+  expect(flushes.syncs).toBe(9)
+})
+
 test('no name is committed before its data is durable', async () => {
   const { world, metadata, put } = await server()
   const syncs: (() => void)[] = []

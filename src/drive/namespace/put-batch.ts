@@ -43,6 +43,8 @@ export interface BatchRunComponents {
 }
 
 export interface BatchRunInit extends RequestIds {
+  /** The size of the data of all entries. */
+  sizeBytes: number
   view: View
   clusterId: string
   change: SharedChange
@@ -50,6 +52,8 @@ export interface BatchRunInit extends RequestIds {
   signal: AbortSignal
 }
 
+/** Size, in bytes, from which a batch is probably not the last one of its folder. */
+const FULL_BYTES = 1024 * 1024
 const NEEDS_DATA = { needsData: true } as const
 const NO_CONTENT = { type: 'added', cid: '', sizeBytes: 0, chunks: 0, newBytes: 0 } as const
 
@@ -195,8 +199,13 @@ export class BatchRun {
   }
 
   async #commit(put: Pick<SmallPut, 'item' | 'blocks' | 'wanted'>, path: string) {
-    const { view: _, signal, ...call } = this.#init
-    const committed = await this.#components.writes.putSmall({ ...call, ...put }, { signal })
+    const { view: _, sizeBytes, signal, ...call } = this.#init
+    // A change that has no number yet may consist of a single file.
+    const expectsMore = sizeBytes >= FULL_BYTES && call.change.number > 0 && !!put.blocks
+    const committed = await this.#components.writes.putSmall(
+      { ...call, ...put, expectsMore },
+      { signal },
+    )
     if (put.wanted !== undefined) this.#countCopies(put.wanted, committed.copies)
     return { ...committed, path: committed.path ?? path }
   }

@@ -263,7 +263,8 @@ export class Sync {
     let run!: BatchRun
     const applied = await this.#inPass(options, (call) => {
       checkSize(entries.map(({ data }) => data.length))
-      run = new BatchRun(this.#components, call, batch)
+      const sizeBytes = entries.reduce((sum, { data }) => sum + data.length, 0)
+      run = new BatchRun(this.#components, { ...call, sizeBytes }, batch)
       return { outcomes: entries.map((entry) => run.put(entry)) }
     })
     return { ...applied, redundancy: run.redundancy }
