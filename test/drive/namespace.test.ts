@@ -217,7 +217,7 @@ describe('namespace: putting', () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     async function* broken(): AsyncGenerator<Uint8Array> {
-      yield* pieces(new Uint8Array(9 * 1024 * 1024).fill(7), 1 << 20)
+      yield* pieces(new Uint8Array(25 * 1024 * 1024).fill(7), 1 << 20)
       await expect.poll(() => hasChunks(world)).toBe(true)
       throw new DpsError('UNAVAILABLE', 'the source broke')
     }
@@ -502,7 +502,7 @@ describe('namespace: after a crash', () => {
     const world = await NamespaceWorld.create()
     const before = await world.start()
     async function* endless(): AsyncGenerator<Uint8Array> {
-      yield* pieces(new Uint8Array(9 * 1024 * 1024).fill(9), 1 << 20)
+      yield* pieces(new Uint8Array(25 * 1024 * 1024).fill(9), 1 << 20)
       await new Promise(() => {})
     }
     const putting = collect(before.namespace.putStream(endless(), '/a'))
