@@ -76,7 +76,7 @@ export class IntakeTransactions {
    * @throws UNAVAILABLE if there is no leader; the errors of `work`
    */
   async run(
-    { bytes, commands }: { bytes: number; commands: number },
+    { bytes, commands, entries }: { bytes: number; commands: number; entries: number },
     signal: AbortSignal,
     work: (use: BundleTransaction) => Promise<void>,
   ): Promise<void> {
@@ -84,7 +84,9 @@ export class IntakeTransactions {
     try {
       // Several commands can't close their transaction, so they lose nothing by sharing one.
       const isBurst = ++this.#series > UNSHARED_BUNDLES || this.#running > 1 || commands > 1
-      if (isBurst && bytes <= this.#limitFor(bytes) / 2)
+      // One command for many photos closes its transaction for free, and needs few of them.
+      const isBulk = commands === 1 && entries > 1 && bytes > TINY_BYTES_MAX / 2
+      if (isBurst && !isBulk && bytes <= this.#limitFor(bytes) / 2)
         return await this.#runShared(bytes, signal, work)
       const transaction = await this.#transactions.open(PUT_PURPOSE, signal)
       await work({ transaction, isShared: false, isFirst: true }).finally(() =>

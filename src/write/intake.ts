@@ -522,7 +522,11 @@ export class Intake {
   async #run(lane: Lane, bundle: Bundle): Promise<void> {
     const { signal } = bundle.controller
     try {
-      const size = { bytes: bundle.sizeBytes, commands: bundle.commands.length }
+      const size = {
+        bytes: bundle.sizeBytes,
+        commands: bundle.commands.length,
+        entries: bundle.entries.length,
+      }
       await this.#transactions.run(size, signal, async (use) => {
         const startMs = performance.now()
         const files = await this.#store(lane, bundle, use)

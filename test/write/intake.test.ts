@@ -179,7 +179,7 @@ test('four clients on slow disks fall into step, and a client that stays alone w
 })
 
 test('the batches of a folder upload fill a bundle, and the last one waits only for a pause', async () => {
-  const { node, entered, flushes, put } = await server()
+  const { node, metadata, entered, flushes, put } = await server()
   const send = (path: string, data: Uint8Array = new Uint8Array()) => {
     const kind = data.length > 0 ? ('file' as const) : ('directory' as const)
     const attributes = unsetAttributes(kind, 0n)
@@ -207,6 +207,11 @@ test('the batches of a folder upload fill a bundle, and the last one waits only 
   vi.advanceTimersByTime(300)
   await photos[7]
   expect(flushes.syncs).toBe(9)
+  // Each bundle's command closes its transaction, so that no other command has to.
+  metadata.commands.length = 0
+  await add(12)
+  await Promise.all(photos)
+  expect(putsOf(metadata)).toMatchObject([{ closes: true }, { closes: true }])
 })
 
 test('no name is committed before its data is durable', async () => {
@@ -362,11 +367,13 @@ test('a tiny file passes a bundle that waits for free space', async () => {
 
 test('a folder put goes on if its oldest report needs an entry that is being held back', async () => {
   const { world, node, stores } = await server()
-  // The time of `a` is restored once its photo is committed. By then, the walk has reached its limit
-  // of 8,192 reports, and the next group has data but is not full.
+  // The time of `a` is restored once its photos are committed. By then, the walk has reached its
+  // limit of 8,192 reports, and the next group has data but is not full.
   const top = tempDir()
   for (const name of ['a', 'b']) mkdirSync(join(top, name))
-  writeFileSync(join(top, 'a', 'photo'), randomBytes(3e6, 1))
+  // The photos fill a group.
+  for (const [at, name] of ['1', '2', '3', 'photo'].entries())
+    writeFileSync(join(top, 'a', name), randomBytes(SMALL_BYTES, at + 1))
   for (let n = 0; n < 8400; n++) {
     const path = join(top, 'b', `${n}`.padStart(4, '0'))
     if (n % 20 === 0) writeFileSync(path, 'x'.repeat(7))
@@ -398,7 +405,7 @@ test('a folder put goes on if its oldest report needs an entry that is being hel
   resumeNotes()
   await expect
     .poll(() => events.at(-1), { timeout: 30_000 })
-    .toMatchObject({ type: 'summary', files: 421, failed: 0 })
+    .toMatchObject({ type: 'summary', files: 424, failed: 0 })
 })
 
 test('stopping ends the uploads that are queued or being stored, and commits none', async () => {
