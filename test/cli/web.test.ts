@@ -1,9 +1,8 @@
+import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { chmod, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { readApiFile } from '../../src/client/index.js'
-import { eventually } from '../support/temp.js'
 import { cli, fakeNode, tempDir } from './support.js'
 
 const LOGIN = /^http:\/\/127\.0\.0\.1:\d+\/#login=[\w-]{32}$/
@@ -61,12 +60,10 @@ test.each([true, false])(
     const onStart = (send: typeof signal) => {
       signal = send
     }
+    // The API responds before the node has announced itself, and a signal would prevent that.
+    const announced = once(process, 'dps-node-ready')
     const running = cli(argv, { tty, onStart })
-    const isReady = async () => {
-      const api = readApiFile(dataDir)
-      return api !== undefined && (await fetch(`${api.url}/ready`)).ok
-    }
-    await eventually('the node is ready', isReady, { timeoutMs: 60_000 })
+    await announced
     signal('SIGTERM')
     const { stdout, stderr } = await running
     expect(stdout).toContain('Daemon is ready')
