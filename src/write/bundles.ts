@@ -44,7 +44,7 @@ export interface BundledFile {
 }
 
 /** A file that is durable on its holders, including this node. */
-export interface StoredFile {
+export interface StoredInBundle {
   /** Files that share an extent get the same object. */
   ended: EndedExtent
   /** The number of bytes that were not already stored. */
@@ -77,10 +77,10 @@ export async function storeBundle(
   { metadata, random = systemRandom }: BundleComponents,
   commands: readonly (readonly BundledFile[])[],
   earlier: Iterable<BundledFile> = [],
-): Promise<Map<BundledFile, Promise<StoredFile>>> {
+): Promise<Map<BundledFile, Promise<StoredInBundle>>> {
   const { wanted, signal } = copies.init
   const view = await metadata.read({ stale: true, signal })
-  const results = new Map<BundledFile, Promise<StoredFile>>()
+  const results = new Map<BundledFile, Promise<StoredInBundle>>()
   const isKnown = ({ cid }: BundledFile) => contentOf(view, cid.bytes) !== undefined
   const note = (files: readonly BundledFile[], storing: Promise<StoredExtent>) => {
     for (const file of files) {

@@ -33,7 +33,7 @@ import {
   type BundleComponents,
   type BundledFile,
   bytesOf,
-  type StoredFile,
+  type StoredInBundle,
   storeBundle,
 } from './bundles.js'
 import { Copies, type CopiesComponents } from './copies.js'
@@ -564,8 +564,8 @@ export class Intake {
     { wanted, bundles }: Lane,
     bundle: Bundle,
     { transaction: { name, lease } }: BundleTransaction,
-  ): Promise<Map<Entry, StoredFile>> {
-    const stored = new Map<Entry, StoredFile>()
+  ): Promise<Map<Entry, StoredInBundle>> {
+    const stored = new Map<Entry, StoredInBundle>()
     if (wanted === undefined || bundle.sizeBytes === 0) return stored
     const components = this.#components
     const { signal } = bundle.controller
@@ -596,7 +596,7 @@ export class Intake {
   async #commitAll(
     bundle: Bundle,
     use: BundleTransaction,
-    files: ReadonlyMap<Entry, StoredFile>,
+    files: ReadonlyMap<Entry, StoredInBundle>,
   ): Promise<void> {
     const { commands } = bundle
     // Commands may overtake each other, so none of several can close the transaction.
@@ -625,7 +625,7 @@ export class Intake {
     entries: readonly Entry[],
     { transaction }: BundleTransaction,
     role: PutCommandRole,
-    files: ReadonlyMap<Entry, StoredFile>,
+    files: ReadonlyMap<Entry, StoredInBundle>,
   ): Promise<void> {
     const [first] = entries
     if (first === undefined) return
@@ -730,14 +730,17 @@ function inOrder({ folders }: Lane, entries: Entry[]): Command {
 }
 
 /** Returns the entries of a command that are stored, without the aborted ones that can be omitted. */
-function committable(entries: readonly Entry[], files: ReadonlyMap<Entry, StoredFile>): Entry[] {
+function committable(
+  entries: readonly Entry[],
+  files: ReadonlyMap<Entry, StoredInBundle>,
+): Entry[] {
   const stored = entries.filter((entry) => entry.file === undefined || files.has(entry))
   if (stored.every(isAborted)) return []
   // Slices must not contain a file that the cluster never hears of, because no purge would find it.
   return stored.filter((entry) => !isAborted(entry) || files.get(entry)?.ended.isBundle)
 }
 
-function storedEntry(entry: Entry, stored: StoredFile | undefined): StoredEntry {
+function storedEntry(entry: Entry, stored: StoredInBundle | undefined): StoredEntry {
   const { file, put } = entry
   // Its caller has seen it fail, and may have written the same path again since.
   const item = isAborted(entry)

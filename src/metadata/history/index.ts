@@ -24,7 +24,6 @@ export { SealedView } from './past-view.js'
 export { restoreEntry } from './restore.js'
 export {
   type Detour,
-  type NamesakeChoice,
   type NamesakeOptions,
   noSafePlace,
   pinnedPlace,
