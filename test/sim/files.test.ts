@@ -50,7 +50,7 @@ test('sim: no file is lost while node failures stay within the tolerated number'
 test('sim: past versions are retained as promised, and health is accurate, even if disks fill up or hang', async () => {
   const worker = await cleanWorker()
   let missing = ['filled disk', 'expired', 'health during silence', 'health during hanging disk']
-  // Any change of the code changes what a seed does, so the search goes on until all has happened.
+  // Any change of the code changes what a seed does, so the search continues until all has happened.
   // Each four seeds have every kind of fault.
   for (let from = 100; from < 108 || (missing.length > 0 && from < 132); from += 4) {
     const { failures, counts } = await runSeeds({ worker, from, count: 4, firstOnly: true })

@@ -365,7 +365,7 @@ test('a tiny file passes a bundle that waits for free space', async () => {
   await photo
 })
 
-test('a folder put goes on if its oldest report needs an entry that is being held back', async () => {
+test('a folder put continues if its oldest report needs an entry that is being held back', async () => {
   const { world, node, stores } = await server()
   // The time of `a` is restored once its photos are committed. By then, the walk has reached its
   // limit of 8,192 reports, and the next group has data but is not full.
@@ -379,7 +379,7 @@ test('a folder put goes on if its oldest report needs an entry that is being hel
     if (n % 20 === 0) writeFileSync(path, 'x'.repeat(7))
     else symlinkSync('target', path)
   }
-  // Holders that are making room are not given up, however long the walk takes.
+  // Holders that are freeing up space are not given up, however long the walk takes.
   world.isMakingRoom = true
   const resumeNotes = holdUp(stores, (chunks) => chunks.some(({ bytes }) => bytes.length === 7))
   const resumePhoto = holdUp(stores, () => true)
