@@ -9,7 +9,7 @@ import { expect, test, vi } from 'vitest'
 import { parseCid } from '../../src/content/index.js'
 import { ReadableFiles } from '../../src/healing/copies/readable-files.js'
 import { Verifier } from '../../src/healing/index.js'
-import { Write } from '../../src/write/write.js'
+import { Writes } from '../../src/write/write.js'
 import { cli } from '../cli/support.js'
 import { damageOnDisk, openStore } from '../store/level-support.js'
 import { all } from '../support/chunk-store-suite.js'
@@ -53,7 +53,7 @@ test('the holder lists a file with bit rot immediately, and a put of the unchang
   const put = await putOn(first)
   const putSound = await putOn(first, '/sound')
   const holder = await rotted(first, 'n0')
-  const isKept = vi.spyOn(Write.prototype, 'isKept')
+  const isKept = vi.spyOn(Writes.prototype, 'isKept')
   cleanUp(() => isKept.mockRestore())
   await putSound(holder)
   expect(isKept, 'other files are not written again').toHaveLastResolvedWith(true)
