@@ -8,6 +8,7 @@
  *
  * `BENCH_JOBS` selects from {@link JOBS}. See `bench/README.md` for the other variables.
  */
+import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -311,7 +312,14 @@ function wantedImports(): Import[] {
   return ALL_IMPORTS.filter((job) => JOBS.includes(job) || needed.includes(job)).filter(canRun)
 }
 
-const canRun = (job: Import) => hasChromium || IMPORTS[job][1] !== 'browser'
+/** An rclone without this option ignores its variable, and waits 10 ms between WebDAV calls. */
+const PACER_OPTION = '--webdav-pacer-min-sleep'
+const hasPacerOption = spawnSync('rclone', ['version', PACER_OPTION, '0']).status === 0
+
+function canRun(job: Import): boolean {
+  const [, entrance] = IMPORTS[job]
+  return entrance === 'browser' ? hasChromium : entrance !== 'webdav' || hasPacerOption
+}
 
 async function ourRound(name: string, program: string): Promise<void> {
   const imports = wantedImports()
@@ -423,6 +431,7 @@ export async function run(): Promise<void> {
   const withMinio = WITH_PEERS && minio.version() !== undefined
   if (WITH_PEERS && !withMinio) note('MinIO is skipped, because it is not installed')
   if (!hasChromium) note('browser-photos is skipped, because Chromium is not installed')
+  if (!hasPacerOption) note(`webdav-documents is skipped, because rclone lacks ${PACER_OPTION}`)
   client = memoryFolder()
   for (let n = 1; n <= ROUNDS; n++) {
     note(`round ${n}`)
