@@ -160,13 +160,17 @@ export function isMemoryTight(): boolean {
   return budgetBytes < TIGHT_BYTES
 }
 
+/** Checks whether the budget can afford more garbage in exchange for fewer collections. */
+export function isMemoryAmple(): boolean {
+  return budgetBytes >= AMPLE_BYTES
+}
+
 /**
- * Checks whether the budget can afford more garbage in exchange for fewer collections.
- *
- * @param ofBytes the budget of another process
+ * Like {@link isMemoryAmple}, for the process of a protected disk with a budget of `bytes`. It serves
+ * no clients, so half of what a host needs is enough.
  */
-export function isMemoryAmple(ofBytes = budgetBytes): boolean {
-  return ofBytes >= AMPLE_BYTES
+export function isDiskMemoryAmple(bytes: number): boolean {
+  return bytes >= AMPLE_BYTES / 2
 }
 
 /**

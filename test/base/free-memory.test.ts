@@ -5,6 +5,7 @@ import {
   doneWith,
   freeMemory,
   handOver,
+  isDiskMemoryAmple,
   MEMORY_BYTES_MIN,
   memoryFor,
   setMemoryBudget,
@@ -47,6 +48,16 @@ test.each([
   const { hostBytes, diskBytes } = divideMemory(row.totalMb * 1e6, row.disks)
   expect(Math.floor(hostBytes / 1e6)).toBe(row.hostMb)
   if (row.disks > 0) expect(Math.floor(diskBytes / 1e6)).toBe(row.diskMb)
+})
+
+test.each([
+  { disks: 3, totalMib: 4 * 1536, isAmple: true },
+  { disks: 8, totalMib: 9 * 1536, isAmple: true },
+  { disks: 3, totalMib: 2048, isAmple: false },
+])('memory budget: whether $disks disks with $totalMib MiB defer their collections', (row) => {
+  // The first rows have the largest automatic budgets.
+  const { diskBytes } = divideMemory(row.totalMib * MIB, row.disks)
+  expect(isDiskMemoryAmple(diskBytes)).toBe(row.isAmple)
 })
 
 test('doneWith: the last piece frees a buffer that was handed over, and no other', () => {

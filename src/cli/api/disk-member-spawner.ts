@@ -1,5 +1,5 @@
 /** Starts the `start --disk-member` processes of a protected disk. */
-import { isMemoryAmple, memoryFor } from '../../base/index.js'
+import { isDiskMemoryAmple, memoryFor } from '../../base/index.js'
 import type { NodeSettings } from '../../node/index.js'
 import type { Io } from '../output/io.js'
 import { runtimeEnvironment } from '../output/runtime-options.js'
@@ -24,7 +24,7 @@ export function diskMemberSpawner({
     const options = {
       semiSpaceBytes: Math.max(SEMI_SPACE_BYTES_MIN, shareBytes),
       heapBytes: 0,
-      defersGc: isMemoryAmple(member?.node.memoryBytes ?? 0),
+      defersGc: isDiskMemoryAmple(member?.node.memoryBytes ?? 0),
     }
     // Load the module lazily, because most nodes never need it.
     const child = process.getBuiltinModule('node:child_process').spawn(program, words, {
