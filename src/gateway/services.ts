@@ -331,7 +331,7 @@ export type CopiesControl = Pick<
   | 'endangered'
   | 'lost'
   | 'isIntact'
-  | 'whyUnreadable'
+  | 'confirmUnreadable'
   | 'failuresToleratedBy'
   | 'isOnProtectedDisks'
   | 'nodes'

@@ -9,6 +9,8 @@ import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { DAY_MS, DpsError, HOUR_MS } from '../../src/base/index.js'
 import { ApiClient } from '../../src/client/index.js'
+import { parseCid } from '../../src/content/index.js'
+import { NodeReports } from '../../src/metadata/cluster/reports.js'
 import { ApiRemote, FolderDisk } from '../../src/sync/adapters/index.js'
 import type { DiskStat } from '../../src/sync/engine/index.js'
 import { lastVolume } from '../store/level-support.js'
@@ -139,6 +141,22 @@ test('an unselected file is kept and reported while the drive cannot read it', a
   hashFile.mockRestore()
   a.nowMs += HOUR_MS
   expect([(await a.sync()).problems, a.tree()]).toEqual([[], {}])
+})
+
+test('a repaired file is not reported as lost because of an outdated report', async () => {
+  const { drive } = await syncedPair(peer, { 'old/photo': 'repaired photo' })
+  const { entry } = await peer.client.namespace.statPath({ path: `${drive.path}/old/photo` })
+  const { of } = NodeReports.prototype
+  let lost = [parseCid(entry!.cid).bytes]
+  vi.spyOn(NodeReports.prototype, 'of').mockImplementation(function (this: NodeReports, peerId) {
+    const report = of.call(this, peerId)
+    return report && { ...report, lost }
+  })
+  vi.spyOn(NodeReports.prototype, 'recheckLosses').mockImplementation(async () => {
+    lost = []
+  })
+  const file = { path: entry!.path, id: entry!.id, version: entry!.version }
+  expect(await collect(peer.client.sync.hashFile(file))).toHaveLength(1)
 })
 
 describe('local bytes that have changed silently', () => {

@@ -29,7 +29,7 @@ const PERMISSION_BITS = 0o7777
 export interface SyncServiceComponents {
   namespace: Pick<NamespaceFiles, 'sync' | 'uploads'>
   rollbacks: Pick<RollbackControl, 'noteLostPosition'>
-  copies: Pick<CopiesControl, 'lost' | 'isIntact' | 'whyUnreadable'>
+  copies: Pick<CopiesControl, 'lost' | 'isIntact' | 'confirmUnreadable'>
   audit?: AuditLog
 }
 
@@ -181,7 +181,7 @@ export function syncService({
         const { cid, sha256 } = await namespace.sync.hash(file, { ...options, sizeBytes })
         // The data may have come from this node's cache, which can evict it at any time, so check
         // that the cluster can still read it.
-        const unreadable = await copies.whyUnreadable(cid)
+        const unreadable = await copies.confirmUnreadable(cid, options)
         if (unreadable) throw unreadable.error
         yield { sha256 }
       },

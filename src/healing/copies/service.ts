@@ -226,6 +226,16 @@ export class CopiesService {
   }
 
   /**
+   * Like {@link whyUnreadable}, but confirms a loss with fresh reports, because the object may just
+   * have been stored again.
+   */
+  async confirmUnreadable(cid: CID, options: AbortOptions): Promise<UnreadableContent | undefined> {
+    if ((await this.whyUnreadable(cid)) === undefined) return undefined
+    await this.#components.recheckLosses(options)
+    return await this.whyUnreadable(cid)
+  }
+
+  /**
    * Calls `options.onStale` if this node has no quorum. Use it before responding from in-memory
    * state. It never waits for a quorum.
    */
