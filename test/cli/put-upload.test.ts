@@ -213,6 +213,45 @@ test('a blocked folder is one failure, and a wrong version or policy stores noth
   expect(events.at(-1)).toMatchObject({ files: 2, directories: 0, failed: 1 })
 })
 
+test('a full folder ends the upload, and the error names the file', async () => {
+  const { home, from, put } = await setUp({ 'a.txt': 'hello', large: randomBytes(MIB, 1) })
+  await home.ok('mkdir /in')
+  await home.ok('quota set /in 500KB')
+  const { code, stderr, events } = await put()
+  expect(code).not.toBe(0)
+  expect(stderr + JSON.stringify(events)).toContain(
+    `stopped at ${join(from, 'large')}: /in is full`,
+  )
+})
+
+test('a destination that is moved away ends the upload with one error', async () => {
+  const { home, put } = await setUp(Object.fromEntries([1, 2, 3].map((n) => [`f${n}`, `${n}`])))
+  const { put: real } = Sync.prototype
+  let moved: Promise<unknown> | undefined
+  vi.spyOn(Sync.prototype, 'put').mockImplementation(async function (this: Sync, ...args) {
+    const result = await real.apply(this, args)
+    moved ??= home.ok('mv /in /moved')
+    await moved
+    return result
+  })
+  const { code, stderr, events } = await put()
+  expect(code).not.toBe(0)
+  expect(stderr + JSON.stringify(events)).toContain('/in was moved or removed during the upload')
+  expect(stderr).not.toContain('does not exist')
+})
+
+test('an upload says so if a restart of the node has split its change', async () => {
+  const { put } = await setUp({ 'a.txt': 'hello' })
+  const { changeOf } = Sync.prototype
+  const spy = vi.spyOn(Sync.prototype, 'changeOf')
+  // A restarted node has forgotten the pass.
+  spy.mockImplementationOnce(function (this: Sync, _, caller) {
+    return changeOf.call(this, '', caller)
+  })
+  expect((await put()).stderr).toContain('undo counts it as 2 changes')
+  expect((await put('--force-read')).stderr).not.toContain('undo')
+})
+
 test('files that the local disk fails to read are listed, and the others are stored', async () => {
   const { client, from, put } = await setUp(MIXED)
   const bad = ['sub/deep/photo', 'sub/video']

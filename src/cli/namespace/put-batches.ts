@@ -47,6 +47,8 @@ type SentOutcome = PutOutcome | undefined
 export class PutBatches {
   /** Becomes false when the node turns out to be older than version 0.5.0. */
   isSupported = true
+  /** The numbers of the changes for `undo` so far. A restart of the node begins a new one. */
+  readonly changes = new Set<number>()
   readonly #context: CommandContext
   readonly #node: RetryingNode
   readonly #init: PutBatchesInit
@@ -127,7 +129,7 @@ export class PutBatches {
     const entries = open.map(({ entry }) => entry)
     const request = { pass, put: { ...storage, since: this.#node.since, entries } }
     const call = { signal: this.#context.signal, timeoutMs: UPLOAD_IDLE_TIMEOUT_MS }
-    const { put } = await client.sync.applyChanges(request, call).catch((error) => {
+    const { put, change } = await client.sync.applyChanges(request, call).catch((error) => {
       throw timeoutAsOutage(error)
     })
     if (put === undefined) {
@@ -136,6 +138,7 @@ export class PutBatches {
     }
     if (put.outcomes.length !== open.length)
       throw new DpsError('INTERNAL', 'the node did not report on every entry of a request')
+    if (change > 0) this.changes.add(change)
     if (put.members > 0) onRedundancy?.(put)
     let outage: unknown
     for (const [at, outcome] of put.outcomes.entries()) {

@@ -70,8 +70,12 @@ export async function uploadTree(
     }
     report.begin(top.path)
     await node.notePosition(top.path)
-    if (isFolder) await new TreeUpload(uploader, report, found).run(top, conditions)
+    if (isFolder) await new TreeUpload(uploader, report, found, top).run(conditions)
     else report.added(await uploader.stream(top, conditions))
+    if (uploader.changes > 1)
+      context.note(
+        `note: the node restarted during this upload, so undo counts it as ${uploader.changes} changes`,
+      )
   } finally {
     uploader.close()
   }
@@ -91,6 +95,13 @@ function noticeOf(local: string, error: unknown): Notice {
   if (!OF_ONE_ENTRY.has(code) && !isBadSector(error)) throw error
   const path = readableName(local)
   return { type: 'notice', code, path, message: withPath(message, path) }
+}
+
+/** Adds to a full drive's or folder's error the entry at which the upload has ended. */
+function noSpaceFor(local: string, cause: unknown): DpsError {
+  const { code, message, reason, hint } = toDpsError(cause)
+  const what = `the upload has stopped at ${readableName(local)}: ${message}`
+  return new DpsError(code, what, { cause, ...(reason && { reason }), ...(hint && { hint }) })
 }
 
 /** Checks whether the local disk has failed to read an entry. Errors of the node have no errno. */
@@ -114,12 +125,15 @@ class TreeUpload {
   readonly #uploader: Uploader
   readonly #report: PutReport
   readonly #progress: TreeProgress
+  readonly #top: UploadItem
   readonly #walker: FolderWalker
   readonly #pending: PendingEntries
   /** The new folders whose entries are all stored, and whose attributes have yet to be restored. */
   readonly #finished: UploadItem[] = []
+  #checkingTop: Promise<void> | undefined
 
-  constructor(uploader: Uploader, report: PutReport, progress: TreeProgress) {
+  constructor(uploader: Uploader, report: PutReport, progress: TreeProgress, top: UploadItem) {
+    this.#top = top
     this.#uploader = uploader
     this.#report = report
     this.#progress = progress
@@ -133,7 +147,8 @@ class TreeUpload {
     })
   }
 
-  async run(top: UploadItem, conditions: UploadConditions): Promise<void> {
+  async run(conditions: UploadConditions): Promise<void> {
+    const top = this.#top
     await this.#pending.during(async () => {
       const entries = await folderEntries(top.local, this.#uploader)
       const made = await this.#uploader.folder(top, conditions)
@@ -203,10 +218,24 @@ class TreeUpload {
       this.#report.added(added)
       return added
     } catch (error) {
-      const { message } = noticeOf(local, error)
+      if (toDpsError(error).code === 'RESOURCE_EXHAUSTED') throw noSpaceFor(local, error)
+      const { code, message } = noticeOf(local, error)
+      if (code === 'NOT_FOUND') await this.#checkTop()
       if (await parent) this.#report.failed(message)
       return undefined
     }
+  }
+
+  /** Fails if the destination is gone, as all remaining entries would. Concurrent calls share one. */
+  #checkTop(): Promise<void> {
+    const { path } = this.#top
+    const check = async () => {
+      if ((await this.#uploader.find(path)) === undefined)
+        throw new DpsError('NOT_FOUND', `${path} was moved or removed during the upload`)
+      this.#checkingTop = undefined
+    }
+    this.#checkingTop ??= check()
+    return this.#checkingTop
   }
 
   async #restoreFinished(): Promise<void> {

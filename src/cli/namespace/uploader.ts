@@ -111,6 +111,11 @@ export class Uploader {
     return this.#call.signal
   }
 
+  /** The number of changes for `undo` that the batches of a pass have formed. */
+  get changes(): number {
+    return this.#batches.changes.size
+  }
+
   /** Cancels all entries, except those in batches that the node may already be committing. */
   close(reason?: unknown): void {
     this.#controller.abort(reason)
