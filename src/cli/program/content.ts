@@ -119,7 +119,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
     new SettingOption(
       '--max-entries <n>',
       'get.max_entries',
-      'reject folders with more entries than this',
+      'reject published folders with more entries than this',
     )
   const timeout = () =>
     new SettingOption(

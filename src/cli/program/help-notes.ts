@@ -26,7 +26,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     'With --if-version, a change anywhere inside a folder counts as a change to the folder.',
   ],
   undo: [
-    'Your last change is the last one made by this device or user. For the owner and for S3 keys, it is the last one made through this node.',
+    'Your last change is the last one made by this device or user. For the owner, for tokens without a user and for S3 keys, it is the last one made through this node.',
     'Replaced and removed files are restored, moved files are moved back, and added files go to the trash.',
     'After a change that cannot be undone ("purge", "trash empty", or a change in a folder without a trash), you must give a path. Use the path shown by "trash ls", even if its folder has since been renamed.',
     'Changes that keep no earlier version are skipped: chmod in a mount, "policy apply", and files that "put" reports as updated.',
