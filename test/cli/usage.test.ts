@@ -296,7 +296,7 @@ describe('no node, no data directory', () => {
   })
 
   const needsRepository = ['ls', 'id', 'status', 'diag', 'cat /a', 'get /a', 'gc', 'verify']
-  needsRepository.push('pin ls', `stat ${CID}`, 'config set node.zone a', 'config check')
+  needsRepository.push('pin ls', 'stat /a', 'config set node.zone a', 'config check')
   test('a device code is recognised by `cluster join` even if no node is running', async () => {
     const { stderr } = await cli(['cluster', 'join', 'dpsdevice1x', '--data-dir', await tempDir()])
     expect(stderr).toContain('hint: this is a device code; to use it, run: dps-node device join')
