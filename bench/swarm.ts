@@ -2,7 +2,7 @@
  * Publishing and fetching as people do it: a classroom that fetches at once, temporary peers beside
  * Kubo, and folders between nodes. Each command is a process of its own and is timed to its end.
  * The classroom needs root, and the comparisons need `ipfs`. BENCH_SWARM selects parts:
- * `classroom`, `large`, `folder`, `ticket` or `latency`.
+ * `classroom`, `large`, `folder`, `ticket` or `latency`. BENCH_COMMIT replaces both baselines.
  */
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -38,7 +38,7 @@ const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 /** Version 0.2.0, whose fetchers didn't help each other. */
 const EARLIER = process.env.BENCH_COMMIT ?? '5f592f94'
 /** Version 0.3.0, which assumed a first yamux window of 1 MiB without granting it. */
-const PREVIOUS = '55ab828d'
+const PREVIOUS = process.env.BENCH_COMMIT ?? '55ab828d'
 const KUBO = 'Kubo'
 const NODE_START = "a node's start"
 const LOOPBACK = ['--listen', '/ip4/127.0.0.1/tcp/0', '--no-mdns']
