@@ -263,7 +263,10 @@ async function syncthing(trial: Trial): Promise<number[]> {
   const [home, away] = computers
   try {
     fs.cpSync(trial.source, home.folder, { recursive: true })
-    for (const computer of computers) computer.start()
+    // Two instances that were started together once failed to connect for ten minutes.
+    home.start()
+    await sleep(2_000)
+    away.start()
     for (const computer of computers) await poll('Syncthing is connected', () => computer.isReady())
     const took = await seconds(async () => {
       for (const computer of [away, home]) await computer.addFolder()
