@@ -46,6 +46,11 @@ export const CALLS_MAX = 1024
  * fields.
  */
 export const CALL_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024
+/**
+ * Total size, in bytes, of the running calls of a connection above which the server stops reading.
+ * It holds two full bundles of the intake, so that an upload fills one while the other is stored.
+ */
+export const RUNNING_BYTES_MAX = 48 * 1024 * 1024
 
 const FRAME_HEAD_BYTES = 9
 const CALL_HEAD_BYTES = 7

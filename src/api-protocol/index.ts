@@ -11,6 +11,7 @@ export {
   CallFrameWriter,
   callHead,
   KIND,
+  RUNNING_BYTES_MAX,
   readCall,
 } from './call-frames.js'
 export * from './codec.js'

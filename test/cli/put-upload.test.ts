@@ -11,6 +11,7 @@ import { UnaryClient } from '../../src/client/unary-client.js'
 import { Namespace } from '../../src/drive/namespace/namespace.js'
 import { Sync } from '../../src/drive/namespace/sync.js'
 import { RaftRunner } from '../../src/raft/index.js'
+import { bundleBytes } from '../../src/write/index.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { tempDir } from '../support/temp.js'
@@ -142,8 +143,9 @@ test('only changed files are sent, even if their size and time are the same', as
   expect(sentBytes()).toBe(10 + MIB)
 })
 
-test('several photos are on their way before the first one is acknowledged', async () => {
-  const names = ['a', 'b', 'c', 'd']
+test('more than two bundles of photos arrive before the first one is acknowledged', async () => {
+  const length = 2 * Math.ceil(bundleBytes() / 3_000_000) + 1
+  const names = Array.from({ length }, (_, at) => `photo-${at}`)
   const { put } = await setUp(
     Object.fromEntries(names.map((name, at) => [name, randomBytes(3_000_000, at)])),
   )
@@ -156,7 +158,7 @@ test('several photos are on their way before the first one is acknowledged', asy
       })
     return await real.apply(this, args)
   })
-  expect((await put()).events.at(-1)).toMatchObject({ files: 4, failed: 0 })
+  expect((await put()).events.at(-1)).toMatchObject({ files: length, failed: 0 })
 })
 
 test('a batch whose response is lost is repeated, and each entry is reported once', async () => {

@@ -15,7 +15,12 @@ import { setMaxListeners } from 'node:events'
 import type { BigIntStats } from 'node:fs'
 import { hostname } from 'node:os'
 import { posix } from 'node:path'
-import type { PathEntry, PutAdded, PutEvent } from '../../api-protocol/index.js'
+import {
+  type PathEntry,
+  type PutAdded,
+  type PutEvent,
+  RUNNING_BYTES_MAX,
+} from '../../api-protocol/index.js'
 import { ByteWindow, childController, toDpsError } from '../../base/index.js'
 import { type ApiClient, keptChunks } from '../../client/index.js'
 import {
@@ -35,13 +40,10 @@ import { skipUploadedChunks } from './file-parts.js'
 import { BATCHED_BYTES_MAX, PutBatches, type PutBatchesInit } from './put-batches.js'
 
 const MIB = 1024 * 1024
-/**
- * Maximum number of bytes in flight. It fills a line of 1 Gbit/s with 250 ms, and gives the node
- * enough photos at a time to bundle them. A node reads no more than this from one connection.
- */
-const WINDOW_BYTES = 32 * MIB
+/** Maximum number of bytes in flight. It fills a line of 1 Gbit/s with 400 ms. */
+const WINDOW_BYTES = RUNNING_BYTES_MAX
 /** The part of the window that a streamed file takes. Each stream needs its own connection. */
-const STREAM_BYTES = 4 * MIB
+const STREAM_BYTES = WINDOW_BYTES / 8
 /**
  * Minimum size, in bytes, of a file whose stream is resumed. Smaller files are simply sent again.
  */

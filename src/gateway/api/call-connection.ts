@@ -10,6 +10,7 @@ import {
   CallFrameReader,
   CallFrameWriter,
   KIND,
+  RUNNING_BYTES_MAX,
   readCall,
   toConnectError,
 } from '../../api-protocol/index.js'
@@ -27,9 +28,6 @@ import { tooLarge } from './sizes.js'
 // Backpressure limit: above this many unsent response bytes, the server stops reading the client's
 // calls.
 const UNSENT_BYTES_MAX = 1024 * 1024
-// Backpressure limit: above this many request bytes in running calls, the server stops reading new
-// calls.
-const RUNNING_BYTES_MAX = 32 * 1024 * 1024
 // Maximum size of the hello frame, which is enough for any token.
 const HELLO_BYTES_MAX = 64 * 1024
 // Heartbeat interval while a frame is being received. The heartbeats keep the client's idle
