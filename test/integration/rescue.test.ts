@@ -66,9 +66,11 @@ async function untilListed(node: TestNode, expected: string[]): Promise<void> {
   expect([...lost].filter((line) => !expected.includes(line))).toEqual([])
 }
 
+const startMember = (name: string) =>
+  startMachine(name, { env: { DPS_CLUSTER_REPAIR_AFTER: '20s' } })
+
 async function startCluster(): Promise<[TestNode, TestNode, TestNode]> {
-  const start = (name: string) => startMachine(name, { env: { DPS_CLUSTER_REPAIR_AFTER: '20s' } })
-  const [a, b, c] = await Promise.all([start('a'), start('b'), start('c')])
+  const [a, b, c] = await Promise.all([startMember('a'), startMember('b'), startMember('c')])
   for (const node of [b, c]) await node.ok(['cluster', 'join', '--full-time', await invite(a)])
   await untilStatus(a, /^The drive can tolerate the loss of 1 machine/)
   return [a, b, c]
@@ -182,6 +184,24 @@ describe('readable files regain their redundancy', { timeout: TIMEOUT_MS }, () =
     await a.ok(['restore', '/photos/1'])
     await a.stop()
     await files.check(b)
+  })
+
+  test('if one slice is left, and the other chunks are only in a cache', async () => {
+    const [a, b, c] = await startCluster()
+    const files = new Files()
+    await a.ok(['policy', 'apply', '/', '2+1'])
+    await importPhotos(a, files)
+    const [d, e] = await Promise.all([startMember('d'), startMember('e')])
+    for (const node of [d, e]) await node.ok(['cluster', 'join', '--full-time', await invite(a)])
+    await eventually('all five vote', async () => {
+      const { stdout } = await a.ok(['node', 'ls', '--json'])
+      return jsonLines<{ role: string }>(stdout).every(({ role }) => role === 'voter')
+    })
+    await files.check(d)
+
+    await Promise.all([b.stop(), c.stop()])
+    await eventually('the files are listed', async () => (await listed(a)).length > 0)
+    await untilListed(a, [])
   })
 
   test('if different full copies are bad on the last holders', async () => {

@@ -56,8 +56,8 @@ export interface ExtentSurvey {
   readable: Map<KeyText, FileId>
   /** The keys of the lost chunks of each other object, or undefined if they are not known. */
   unreadable: Map<KeyText, Set<string> | undefined>
-  /** False if the holders can complete their copies or slices from each other. */
-  hasLoss: boolean
+  /** True if the responding holders can complete enough copies or slices to restore the extent. */
+  isRepairable: boolean
 }
 
 /** Loads the manifests of an extent's objects, and tells which of their chunks are lost. */
@@ -160,7 +160,7 @@ export class ReadableFiles {
 
   async #survey(extent: ExtentNumber): Promise<ExtentSurvey> {
     const { view } = this.#input
-    const survey: ExtentSurvey = { readable: new Map(), unreadable: new Map(), hasLoss: true }
+    const survey: ExtentSurvey = { readable: new Map(), unreadable: new Map(), isRepairable: false }
     const record = extentOf(view, extent)
     if (record === undefined || this.#isHopeless(record)) return survey
     const fileIds: FileId[] = []
@@ -179,17 +179,24 @@ export class ReadableFiles {
         else survey.unreadable.set(contentKey(fileId), lost)
       })
       // A lost chunk of a deleted file also prevents the reconstruction of a slice.
-      return { ...survey, hasLoss: survey.unreadable.size + inSlices.size > 0 }
+      const hasLoss = survey.unreadable.size + inSlices.size > 0
+      // An unreadable extent gets no new holders, even if caches have all the chunks that it lacks.
+      const hasHolders = this.#respondingHolders(record) >= (record.coding?.needed ?? 1)
+      return { ...survey, isRepairable: !hasLoss && hasHolders }
     } finally {
       sliced?.close()
     }
   }
 
   /** Checks whether no holder responds, or too few for an object that spans whole stripes. */
-  #isHopeless({ holders, coding, contents, sizeBytes }: ExtentRecord): boolean {
-    const present = holders.filter(({ peerId }) => this.#input.members.get(peerId)?.answers)
+  #isHopeless(record: ExtentRecord): boolean {
+    const { coding, contents, sizeBytes } = record
     const isLarge = coding !== undefined && contents === 1 && sizeBytes > SMALL_BYTES
-    return present.length < (isLarge ? coding.needed : 1)
+    return this.#respondingHolders(record) < (isLarge ? coding.needed : 1)
+  }
+
+  #respondingHolders({ holders }: ExtentRecord): number {
+    return holders.filter(({ peerId }) => this.#input.members.get(peerId)?.answers).length
   }
 
   #slices(sliced: SlicedExtent, lost: ReadonlySet<string>): Source {

@@ -193,9 +193,9 @@ export class Rescue extends WorkerPart implements Part {
     lostSegments: Set<KeyText>,
     signal: AbortSignal,
   ): Promise<void> {
-    const { readable, unreadable, hasLoss } = await files.survey(extent)
+    const { readable, unreadable, isRepairable } = await files.survey(extent)
     for (const [key, chunks] of unreadable) if (chunks !== undefined) lostSegments.add(key)
-    if (!hasLoss || readable.size === 0) return
+    if (isRepairable || readable.size === 0) return
     const cids = [...readable.values()].map((fileId) => cidOfBytes(fileId))
     const moved = await moveContents(this.#components.writes, view, extent, cids, { signal })
     const counts = { extent, files: moved, unreadable: unreadable.size }
