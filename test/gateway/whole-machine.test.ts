@@ -6,6 +6,7 @@ import type { ApiClient } from '../../src/client/index.js'
 import type { NodeStatus } from '../../src/gateway/services.js'
 import { type DiskConnection, fanOutStream } from '../../src/protected-disks/index.js'
 import { collect } from '../support/files.js'
+import { freePort } from '../support/test-cluster.js'
 import { aborted, type Fakes, startApi } from './fakes.js'
 
 /**
@@ -204,7 +205,8 @@ const CALLS: Record<string, [(client: ApiClient) => Promise<unknown>, object]> =
 
 test.for(methodsWith('machine'))('%s covers the disks, and names those that fail', async (name) => {
   const [call, expected] = CALLS[name]!
-  const exited = await startApi()
+  // An ephemeral port could be reused by one of the next servers, which would then respond.
+  const exited = await startApi({}, { port: await freePort() })
   await exited.server.stop()
   const host = await startHost([
     await connectionTo('/a', processWith(10)),
