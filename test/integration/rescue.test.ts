@@ -191,6 +191,10 @@ describe('readable files regain their redundancy', { timeout: TIMEOUT_MS }, () =
     const files = new Files()
     await a.ok(['policy', 'apply', '/', '2+1'])
     await importPhotos(a, files)
+    // It is too large for a bundle, so it gets an extent of its own.
+    const video = randomBytes(20 * MIB, 1)
+    await a.ok(['put', '-', '/video'], { input: video })
+    files.acknowledged.set('/video', sha256(video))
     const [d, e] = await Promise.all([startMember('d'), startMember('e')])
     for (const node of [d, e]) await node.ok(['cluster', 'join', '--full-time', await invite(a)])
     await eventually('all five vote', async () => {

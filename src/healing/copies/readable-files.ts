@@ -31,12 +31,13 @@ import {
   type FileId,
   groupHolder,
   type KeyText,
+  lossesToDestroy,
   segmentsOf,
   sliceNumber,
   type View,
 } from '../../metadata/index.js'
 import { SlicedExtent, type SlicedExtentComponents, sharedChunks } from '../../read/index.js'
-import { SMALL_BYTES, type Writes } from '../../write/index.js'
+import type { Writes } from '../../write/index.js'
 import type { CopyMember } from './members.js'
 import { failuresToleratedBy } from './plan.js'
 
@@ -159,10 +160,11 @@ export class ReadableFiles {
   }
 
   async #survey(extent: ExtentNumber): Promise<ExtentSurvey> {
-    const { view } = this.#input
+    const { view, members } = this.#input
     const survey: ExtentSurvey = { readable: new Map(), unreadable: new Map(), isRepairable: false }
     const record = extentOf(view, extent)
-    if (record === undefined || this.#isHopeless(record)) return survey
+    const responding = record?.holders.filter(({ peerId }) => members.get(peerId)?.answers) ?? []
+    if (record === undefined || responding.length === 0) return survey
     const fileIds: FileId[] = []
     for await (const page of contentsOfExtents(view, [extent], this.#options))
       fileIds.push(...page.filter((fileId) => sliceNumber(record, fileId) === undefined))
@@ -181,22 +183,11 @@ export class ReadableFiles {
       // A lost chunk of a deleted file also prevents the reconstruction of a slice.
       const hasLoss = survey.unreadable.size + inSlices.size > 0
       // An unreadable extent gets no new holders, even if caches have all the chunks that it lacks.
-      const hasHolders = this.#respondingHolders(record) >= (record.coding?.needed ?? 1)
+      const hasHolders = lossesToDestroy(responding, record.coding?.needed ?? 0) > 0
       return { ...survey, isRepairable: !hasLoss && hasHolders }
     } finally {
       sliced?.close()
     }
-  }
-
-  /** Checks whether no holder responds, or too few for an object that spans whole stripes. */
-  #isHopeless(record: ExtentRecord): boolean {
-    const { coding, contents, sizeBytes } = record
-    const isLarge = coding !== undefined && contents === 1 && sizeBytes > SMALL_BYTES
-    return this.#respondingHolders(record) < (isLarge ? coding.needed : 1)
-  }
-
-  #respondingHolders({ holders }: ExtentRecord): number {
-    return holders.filter(({ peerId }) => this.#input.members.get(peerId)?.answers).length
   }
 
   #slices(sliced: SlicedExtent, lost: ReadonlySet<string>): Source {
