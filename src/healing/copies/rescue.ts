@@ -54,6 +54,8 @@ const WAIT_MS = 5_000
  * extents, so that surveying them never keeps the disks busy.
  */
 const RETRY_MAX = { ms: 10 * MINUTE_MS, msPerExtent: 5_000 }
+/** The first delay grows in the same way, because surveying all extents once can take an hour. */
+const RETRY_MIN_MS_PER_EXTENT = 1_000
 /** Number of records that are read without letting other work run. */
 const PAGE = 500
 /** Interval between scans while the damaged groups look unchanged. */
@@ -169,7 +171,8 @@ export class Rescue extends WorkerPart implements Part {
       const present = holders.filter(answers)
       return withLosses.has(extent) || present[extent % present.length]?.peerId === this.#peerId
     }
-    const first = { dueMs: nowMs + WAIT_MS, retryMs: WAIT_MS }
+    const retryMs = Math.max(WAIT_MS, RETRY_MIN_MS_PER_EXTENT * this.#damaged.size)
+    const first = { dueMs: nowMs + WAIT_MS, retryMs }
     const before = this.#attempts
     this.#attempts = new Map()
     const pace = yieldEvery(PAGE)
