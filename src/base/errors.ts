@@ -54,6 +54,8 @@ const ERROR_REASONS = {
    * the data instead.
    */
   NEEDS_UPLOAD: 'local',
+  /** The node is running too many of the caller's calls, and has not started this one. Retry it. */
+  TOO_MANY_CALLS: 'local',
   /** The node can't listen on a port, because another program is using it. */
   PORT_IN_USE: 'local',
   /**
@@ -122,6 +124,7 @@ const ERROR_REASONS = {
  * - NODE_UNREACHABLE: the node refused or closed the connection. The call may have taken effect
  * - NODE_STOPPING: the node cancelled the call because it is shutting down
  * - NEEDS_UPLOAD: the node can't read this local path. Upload the data instead
+ * - TOO_MANY_CALLS: the node is busy with the caller's other calls, and has not started this one
  * - PINS_NOT_MOVED: the drive's files have left a disk that is being retired, but some pins can't
  * - OTHER_FORMAT: stored data or a peer uses a different format version. Nothing was changed
  * - DISK_FULL, QUOTA_EXCEEDED: a disk is full, or a folder's quota would be exceeded

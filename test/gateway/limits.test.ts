@@ -4,7 +4,9 @@ import { once } from 'node:events'
 import { type ClientHttp2Stream, connect as connectHttp2 } from 'node:http2'
 import { connect } from 'node:net'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { MEMORY_BYTES_MIN, setMemoryBudget } from '../../src/base/index.js'
+import { delay, MEMORY_BYTES_MIN, setMemoryBudget } from '../../src/base/index.js'
+import type { CommandContext } from '../../src/cli/api/context.js'
+import { RetryingNode } from '../../src/cli/api/retrying-node.js'
 import { ApiClient } from '../../src/client/index.js'
 import { Handles } from '../../src/drive/open/handles.js'
 import { newToken } from '../../src/gateway/access/principals.js'
@@ -20,12 +22,14 @@ import {
   aborted,
   auth,
   bytesOf,
+  deferred,
   type Fakes,
   fileOf,
   partsOf,
   SOME_CID_TEXT,
   startApi,
   type TestApi,
+  TOKEN,
 } from './fakes.js'
 
 const CONTENT = `/v1/content/${SOME_CID_TEXT}`
@@ -195,6 +199,36 @@ describe('memory', () => {
       return client.edit.writeFile({ handle: 1, ranges }).catch(({ code }) => code)
     })
     expect(new Set(await Promise.all(calls))).toEqual(new Set(['UNIMPLEMENTED']))
+  })
+
+  test('a frame that waits for memory does not time out', async () => {
+    const { promise: released, resolve: release } = deferred()
+    const node = { swarmConnect: () => released.then(() => '') }
+    const init = { memory: partsOf(24 * MIB), requestTimeoutMs: 500 }
+    const { client, url } = await startApi({ node }, init)
+    // They use up the owner's share.
+    const calls = Array.from({ length: 100 }, () => client.node.swarmConnect({ addr: 'a' }))
+    await expect(Promise.all(calls)).rejects.toMatchObject({ reason: 'TOO_MANY_CALLS' })
+    await using other = new ApiClient({ url, token: TOKEN })
+    const ranges = [{ offset: 0, data: new Uint8Array(MIB) }]
+    const written = other.edit.writeFile({ handle: 1, ranges }).catch(({ code }) => code)
+    await delay(3 * init.requestTimeoutMs)
+    release()
+    expect(await written).toBe('UNIMPLEMENTED')
+  })
+
+  test('a command repeats the calls that exceed its share', async () => {
+    const node = { swarmConnect: () => delay(200).then(() => '') }
+    const { client } = await startApi({ node }, { memory: partsOf(24 * MIB) })
+    const retrying = new RetryingNode({} as CommandContext, client)
+    let attempts = 0
+    const call = () =>
+      retrying.call(({ node }) => {
+        attempts++
+        return node.swarmConnect({ addr: 'a' })
+      })
+    await Promise.all(Array.from({ length: 100 }, call))
+    expect(attempts).toBeGreaterThan(100)
   })
 
   test('with the smallest budget, a user can list a folder during a download', () => {

@@ -11,12 +11,14 @@ import type { CommandContext } from './context.js'
 const RETRY_MINUTES = 10
 
 /**
- * Wraps a node's API client and retries calls after a lost connection. Calls must be idempotent.
- * Create it only after the node has responded once, so that a wrong address fails immediately.
+ * Wraps a node's API client and retries calls after a lost connection, or while the node is busy.
+ * Calls must be idempotent. Create it only after the node has responded once, so that a wrong address fails immediately.
  */
 export class RetryingNode {
   readonly #context: CommandContext
   readonly #retries: Retries
+  /** Paces the calls that the node has turned away because it is busy with this command's others. */
+  readonly #busy: Retries
   #client: ApiClient
   #position: LogPosition | undefined
   /** Number of calls that are waiting for the node to return. */
@@ -37,7 +39,9 @@ export class RetryingNode {
       context.noteAsIs(`note: ${message}; retrying for up to ${RETRY_MINUTES} minutes`)
     }
     const { signal } = context
-    this.#retries = new Retries({ forMs: RETRY_MINUTES * MINUTE_MS, onOutage, signal })
+    const forMs = RETRY_MINUTES * MINUTE_MS
+    this.#retries = new Retries({ forMs, onOutage, signal })
+    this.#busy = new Retries({ forMs, onOutage: () => {}, signal })
   }
 
   /**
@@ -61,7 +65,7 @@ export class RetryingNode {
     for (let isRepeated = false; ; isRepeated = true) {
       try {
         const result = await work(this.#client)
-        this.#retries.noteProgress()
+        this.noteProgress()
         return result
       } catch (error) {
         await this.#recover(error, isRepeated)
@@ -80,7 +84,7 @@ export class RetryingNode {
       try {
         for await (const item of open(this.#client)) {
           isRepeated = false
-          this.#retries.noteProgress()
+          this.noteProgress()
           yield item
         }
         return
@@ -96,11 +100,13 @@ export class RetryingNode {
    */
   noteProgress(): void {
     this.#retries.noteProgress()
+    this.#busy.noteProgress()
   }
 
   async #recover(error: unknown, isRepeated: boolean): Promise<void> {
+    const { code, reason } = toDpsError(error)
+    if (reason === 'TOO_MANY_CALLS') return this.#busy.waitBeforeRetry(error)
     if (!isInterruption(error) && (await this.mayRepeat?.(error))) return
-    const { code } = toDpsError(error)
     // A node that has just restarted has no quorum and no peers yet. A local node also has a new
     // token.
     const isStarting =

@@ -214,7 +214,8 @@ export class CallConnection {
   #limitFrameTime(timeoutMs: number): void {
     this.#frameTimer ??= setTimeout(() => {
       // Don't time the client out while this node has paused reading.
-      if (this.#runningBytes > RUNNING_BYTES_MAX) this.#frameTimer?.refresh()
+      const isPaused = this.#runningBytes > RUNNING_BYTES_MAX || this.#frameBytes === 0
+      if (isPaused) this.#frameTimer?.refresh()
       else this.#socket.destroy()
     }, timeoutMs)
   }

@@ -231,6 +231,7 @@ function bytesOf({ arrivingBytes }: ApiCall): number {
 
 function tooMany(what: string): DpsError {
   return new TooManyError(`api: ${what}`, {
+    reason: 'TOO_MANY_CALLS',
     hint: 'wait for some of the calls to finish, then try again',
     retryAfterS: 1,
   })

@@ -2,6 +2,7 @@
 import {
   type AbortOptions,
   DpsError,
+  type DpsErrorOptions,
   FairLimit,
   memoryFor,
   OWNER_PARTY,
@@ -57,8 +58,11 @@ const SMALL_ANSWER_BYTES = 16 * KIB
 export class TooManyError extends DpsError {
   readonly retryAfterS: number
 
-  constructor(message: string, { hint, retryAfterS }: { hint: string; retryAfterS: number }) {
-    super('RESOURCE_EXHAUSTED', message, { hint })
+  constructor(
+    message: string,
+    { retryAfterS, ...options }: DpsErrorOptions & { retryAfterS: number },
+  ) {
+    super('RESOURCE_EXHAUSTED', message, options)
     this.retryAfterS = retryAfterS
   }
 }
