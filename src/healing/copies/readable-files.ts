@@ -26,7 +26,6 @@ import {
   copiesCount,
   type ExtentGroup,
   type ExtentNumber,
-  type ExtentRecord,
   extentOf,
   type FileId,
   groupHolder,
