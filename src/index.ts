@@ -56,3 +56,4 @@ export {
   type SwarmState,
 } from './node/index.js'
 export type { LogLevel } from './observability/index.js'
+export type { PinProcessSettings } from './store/index.js'
