@@ -53,7 +53,7 @@ export {
   type KeptScratch,
   type Mode,
   type NodeSettings,
+  type PinProcessSettings,
   type SwarmState,
 } from './node/index.js'
 export type { LogLevel } from './observability/index.js'
-export type { PinProcessSettings } from './store/index.js'

@@ -11,6 +11,7 @@
  */
 
 export type { KeptScratch } from '../localfs/index.js'
+export type { PinProcessSettings } from '../store/index.js'
 export { createNode } from './create.js'
 export type { DpsNode, SwarmState } from './node.js'
 export {
