@@ -20,6 +20,8 @@ const ip = (...args: string[]) => run('ip', args)
 export interface HomeOptions {
   /** Whether the router gives each connection a random public port. Then no hole can be punched. */
   changesPorts?: boolean
+  /** Whether the router is behind a provider's router (carrier-grade NAT), which keeps ports. */
+  isBehindCarrier?: boolean
 }
 
 /**
@@ -96,21 +98,45 @@ export class Internet {
 
   /** Adds a home: a host with a private address, behind a router with a public one. */
   home(name: string, options: HomeOptions = {}): { address: string; prefix: string[] } {
-    const router = `${name}r`
+    const [router, carrier] = [`${name}r`, `${name}c`]
     this.#add(router)
-    const address = this.#connect(router)
     this.#add(name)
-    const [inside, outside] = [this.#name(name), this.#name(router)]
-    ip('-n', outside, 'link', 'add', 'lan', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', inside)
-    ip('-n', outside, 'addr', 'add', '192.168.1.1/24', 'dev', 'lan')
+    this.#route(router, { host: name, device: 'eth0', net: '192.168.1' }, options)
+    if (!options.isBehindCarrier)
+      return { address: this.#connect(router), prefix: this.prefix(name) }
+    this.#add(carrier)
+    this.#route(carrier, { host: router, device: 'wan', net: '100.64.0' })
+    return { address: this.#connect(carrier), prefix: this.prefix(name) }
+  }
+
+  /** Returns the number of bytes that a host with a public address has received. */
+  receivedBytes(name: string): number {
+    const list = ['-n', this.#name(name), '-s', '-j', 'link', 'show', 'wan']
+    return JSON.parse(spawnSync('ip', list, { encoding: 'utf8' }).stdout)[0].stats64.rx.bytes
+  }
+
+  /** Limits the rate at which a host with a public address sends, as in `20mbit`. */
+  limit(name: string, rate: string): void {
+    const bucket = ['tbf', 'rate', rate, 'burst', '64kb', 'latency', '100ms']
+    run('tc', ['-n', this.#name(name), 'qdisc', 'add', 'dev', 'wan', 'root', ...bucket])
+  }
+
+  /** Puts a host at `net`.10 behind a router at `net`.1. */
+  #route(
+    router: string,
+    { host, device, net }: { host: string; device: string; net: string },
+    options: HomeOptions = {},
+  ): void {
+    const [inside, outside] = [this.#name(host), this.#name(router)]
+    ip('-n', outside, 'link', 'add', 'lan', 'type', 'veth', 'peer', 'name', device, 'netns', inside)
+    ip('-n', outside, 'addr', 'add', `${net}.1/24`, 'dev', 'lan')
     ip('-n', outside, 'link', 'set', 'lan', 'up')
-    ip('-n', inside, 'addr', 'add', '192.168.1.10/24', 'dev', 'eth0')
-    ip('-n', inside, 'link', 'set', 'eth0', 'up')
-    ip('-n', inside, 'route', 'add', 'default', 'via', '192.168.1.1')
+    ip('-n', inside, 'addr', 'add', `${net}.10/24`, 'dev', device)
+    ip('-n', inside, 'link', 'set', device, 'up')
+    ip('-n', inside, 'route', 'add', 'default', 'via', `${net}.1`)
     const enter = ['netns', 'exec', outside]
     run('ip', [...enter, 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward'])
     run('ip', [...enter, 'nft', '-f', '-'], routerRules(options))
-    return { address, prefix: this.prefix(name) }
   }
 
   /** Gives the host of a home another address in its network. */
@@ -182,7 +208,8 @@ export class Internet {
 
   /** The words with which a command on this host must begin. */
   prefix(name: string): string[] {
-    return ['ip', 'netns', 'exec', this.#name(name)]
+    // Unlike `ip netns exec`, this creates no mount namespace, so disks can come and go.
+    return ['nsenter', `--net=/run/netns/${this.#name(name)}`]
   }
 
   #name(name: string): string {
