@@ -670,6 +670,14 @@ groups:
           summary: "The node has not joined the cluster in its `cluster.join` setting yet."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsRelayUnreachable
+        expr: max by (job, code) (dps_problem{code="relay-unreachable"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A relay doesn't respond, or has revoked the drive."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsAlertsUndeliverable
         expr: max by (job, code) (dps_problem{code="alerts-undeliverable"}) > 0
         for: 1h

@@ -142,7 +142,7 @@ const TABLE: Table = {
     },
     announce: {
       key: 'network.announce',
-      doc: 'Addresses to advertise to peers instead of the listen addresses, for example behind NAT or in a container.',
+      doc: 'Addresses to advertise to peers instead of the listen addresses, for example behind NAT or in a container. If one of them is public, the private listen addresses are advertised too.',
       fallback: [],
       shape: list(text.multiaddr('/dns4/node1.example.org/tcp/4101')),
     },

@@ -58,6 +58,7 @@ import type {
   SpaceUse,
   SyncQuestions,
 } from '../metadata/index.js'
+import type { RelayStatus } from '../network/index.js'
 import type { CapacityChange, DiskConnection } from '../protected-disks/index.js'
 import type { ClusterPins, FilesService, IpfsContents } from '../publishing/index.js'
 import type { CallOptions, OpenContent } from '../read/index.js'
@@ -406,6 +407,16 @@ export interface NodeStatus {
   past?: PastSpace & { windowMs: number }
   /** Whether this node is reachable from the internet. Set only in cloud mode. */
   reachability?: { reachable?: boolean; detail: string; router: string }
+  /** The drive's relays. Omitted for callers with a scope. */
+  relays?: RelayStatus[]
+}
+
+/** Changes the relays through which the drive can be reached. */
+export interface RelayControl {
+  /** @param options.dryRun only asks the relay whether it would accept the code */
+  add(code: string, options: CallOptions & { dryRun: boolean }): Promise<RelayStatus>
+  /** @param relay its name or peer id */
+  remove(relay: string, options: CallOptions): Promise<void>
 }
 
 export interface DiskStatus {

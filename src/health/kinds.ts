@@ -1058,6 +1058,17 @@ const KINDS = {
     hint: () =>
       'allow UDP port 5353 and restart the node, or turn off local discovery: dps-node config set network.mdns false',
   }),
+  'relay-unreachable': node<Caused & { subject: string }>({
+    summary: "A relay doesn't respond, or has revoked the drive.",
+    title: "A relay doesn't work",
+    serviceId: 'host',
+    id: 'CODE/SUBJECT/MACHINE',
+    delayMs: 15 * MINUTE_MS,
+    action: 'review',
+    message: ({ cause }) => `${cause.message}, so nobody can connect through it`,
+    hint: ({ subject, cause }) =>
+      `${cause.hint ?? 'check the relay'}; if you no longer need it, run: dps-node relay rm ${shellWord(subject)}`,
+  }),
   'alerts-undeliverable': node<Caused & { target: string }>({
     summary: 'The mail server or the webhook does not accept notifications.',
     title: "Alerts can't be sent",

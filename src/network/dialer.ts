@@ -3,21 +3,27 @@
  * join the DHT, and it uses a newly generated identity.
  */
 import './workarounds/polyfill.js'
+import { type Identify, identify } from '@libp2p/identify'
 import type { Connection, Libp2p, Stream } from '@libp2p/interface'
 import { createLibp2p } from 'libp2p'
 import { DpsError } from '../base/index.js'
+import { relayIn, relayName } from '../parsing/index.js'
 import { parseMultiaddr, withPeer } from './addresses/multiaddrs.js'
-import { AddressRace, type RaceComponents } from './host/address-race.js'
+import { type DialRoute, firstRoute } from './first-route.js'
+import { AddressRace } from './host/address-race.js'
+import { type Connector, connector } from './host/connector.js'
 import { LanDiscovery } from './host/lan.js'
 import type { Liveness } from './host/liveness.js'
 import { NetworkMonitor } from './host/monitor.js'
 import { hangUp } from './host/reserved.js'
+import { HolePuncher } from './nat/hole-punch.js'
 import { openStreamOn } from './peer-format.js'
-import { dialThrough } from './relay/relay.js'
+import { dialCircuit, dialThrough, relaysIn } from './relay/dial.js'
 import { nodeNoise } from './workarounds/noise.js'
 import { nodeTcp } from './workarounds/tcp.js'
 import { nodeYamux } from './workarounds/yamux.js'
 
+const IDENTIFY_PROTOCOL = '/ipfs/id/1.0.0'
 const STREAMS_MAX = 256
 /** Timeout for dialling a single address. Callers usually give up sooner. */
 const ATTEMPT_MS = 15_000
@@ -25,7 +31,8 @@ const ATTEMPT_MS = 15_000
 const QUERY_MS = 1_000
 
 interface DialerServices extends Record<string, unknown> {
-  connector: RaceComponents
+  connector: Connector
+  identify: Identify
 }
 
 /** A connection to a peer whose id has been authenticated. */
@@ -44,6 +51,12 @@ export class PeerConnection {
    */
   get receivedBytes(): number {
     return this.#liveness.receivedBytes(this.connection)
+  }
+
+  /** The name of the relay that the connection leads through. Undefined if it is direct. */
+  get relayName(): string | undefined {
+    const relay = relayIn(this.connection.remoteAddr.toString())
+    return relay && relayName(relay)
   }
 
   /** Opens a new stream for `protocol` on this connection. */
@@ -78,18 +91,19 @@ export class Dialer {
       connectionEncrypters: [nodeNoise()],
       streamMuxers: [nodeYamux()],
       connectionMonitor: { enabled: false },
-      services: {
-        connector: ({ upgrader, transportManager }) => ({ upgrader, transportManager }),
-      },
+      services: { connector, identify: identify({ runOnConnectionOpen: false }) },
     })
+    // It only asks a relay for its public address. Nodes would store each identity that responds.
+    await libp2p.unhandle(IDENTIFY_PROTOCOL)
     return new Dialer(libp2p)
   }
 
   /**
-   * Opens a new connection to a peer, using whichever address responds first.
+   * Opens a new connection to a peer, using whichever address responds first. Its relays are tried
+   * after its direct addresses have had a head start.
    *
    * @param addrs multiaddrs without the peer id, in order of preference
-   * @throws the same errors as {@link AddressRace.winner}
+   * @throws the error of its last relay, or else the same errors as {@link AddressRace.winner}
    */
   async dial(
     peerId: string,
@@ -97,10 +111,47 @@ export class Dialer {
     signal: AbortSignal,
   ): Promise<PeerConnection> {
     const { connector } = this.#libp2p.services
-    const targets = addrs.map((addr) => parseMultiaddr(withPeer(addr, peerId)))
-    const race = new AddressRace(connector, { signal, attemptMs: ATTEMPT_MS })
-    race.add(targets)
-    return this.#checked(peerId, await race.winner)
+    const targets = addrs
+      .filter((addr) => relayIn(addr) === undefined)
+      .map((addr) => parseMultiaddr(withPeer(addr, peerId)))
+    const direct: DialRoute = (signal) => {
+      const race = new AddressRace(connector, { signal, attemptMs: ATTEMPT_MS })
+      race.add(targets)
+      return race.winner
+    }
+    const relayed = relaysIn(addrs).map(
+      (relay): DialRoute =>
+        (signal) =>
+          dialCircuit(connector, relay, peerId, signal),
+    )
+    const onLate = (late: Connection) => late.abort(new DpsError('CANCELLED', 'it was too slow'))
+    const connection = await firstRoute([direct, ...relayed], signal, { onLate }).catch(
+      ({ errors }: AggregateError) => Promise.reject(errors.at(-1)),
+    )
+    return this.#checked(peerId, connection)
+  }
+
+  /**
+   * Opens a direct connection to the peer of a relayed one, by hole punching. The peer must know this
+   * dialer as a device.
+   *
+   * @throws if the routers don't allow it, possibly only when the signal aborts
+   */
+  async punch({ connection }: PeerConnection, signal: AbortSignal): Promise<PeerConnection> {
+    const { connector, identify } = this.#libp2p.services
+    const connections = () => this.#libp2p.getConnections()
+    const relayId = relayIn(connection.remoteAddr.toString())?.peerId
+    const hop = connections().findLast(({ remotePeer }) => remotePeer.toString() === relayId)
+    if (hop === undefined) throw new DpsError('UNAVAILABLE', 'the connection is not relayed')
+    const never = () => false
+    const puncher = new HolePuncher({
+      connections,
+      connector: () => connector,
+      isMember: never,
+      mayAsk: never,
+    })
+    puncher.identified(await identify.identify(hop, { signal }))
+    return this.#checked(connection.remotePeer.toString(), await puncher.begin(connection, signal))
   }
 
   /** Connects to a cluster member through another member that acts as a relay. */

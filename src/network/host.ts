@@ -14,6 +14,7 @@
  * - `NetworkMonitor` detects dead connections and changes of the machine's addresses, and
  *   `Neighbours` finds peers with mDNS.
  * - `PeerStreams` chooses the connection on which each stream is opened.
+ * - `RelayAttachments` and `HouseholdRelay` are the two ends of a household's connection to a relay.
  *
  * Invariants:
  * - `#facts` has an entry for a peer exactly while that peer is connected.
@@ -22,7 +23,7 @@
  * - `stop` waits for background work to finish before it closes the DHT database.
  */
 import './workarounds/polyfill.js'
-import type { Connection, IdentifyResult, Stream } from '@libp2p/interface'
+import { type Connection, type IdentifyResult, isPeerId, type Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import {
   type AbortOptions,
@@ -57,7 +58,7 @@ import { InboundLimiter } from './host/limits.js'
 import { libp2pLogger } from './host/log.js'
 import { NetworkMonitor } from './host/monitor.js'
 import { Neighbours } from './host/neighbours.js'
-import { listenAddrsOf, publishedAddrs } from './host/own-addresses.js'
+import { advertisedAddrs, listenAddrsOf } from './host/own-addresses.js'
 import {
   type ConnectedPeer,
   describePeer,
@@ -72,10 +73,13 @@ import { type DialTarget, Redialler, type WantedPeer } from './host/redial.js'
 import type { ReservedStream } from './host/reserved.js'
 import { describeSearch } from './host/search-report.js'
 import { type HostStore, openHostStore } from './host/store.js'
-import { isDialled } from './nat/hole-punch.js'
+import { isDialled, isPunched } from './nat/hole-punch.js'
 import type { Reachability } from './nat/reachability.js'
 import { serveTraversal } from './nat/traversal.js'
 import { PeerStreams } from './peer-streams.js'
+import { RelayAttachments } from './relay/attachments.js'
+import { HouseholdStore } from './relay/household-store.js'
+import { HouseholdRelay } from './relay/households.js'
 import { PEER_ADDRS_MAX } from './workarounds/peer-store.js'
 
 type HandleOptions = Parameters<StreamOpener['handle']>[2]
@@ -96,6 +100,8 @@ const RENEWALS_PER_AGE = ADDRESS_AGE_MS / DISK_IDLE_INTERVAL_MS
 export class Host implements Part, StreamOpener {
   readonly serviceId = 'host'
   readonly peerId: string
+  /** The relays at which this host can be reached. Use it only while the host is running. */
+  readonly relays: RelayAttachments
   readonly #parts: HostComponents
   readonly #init: HostInit
   readonly #log: Log
@@ -158,7 +164,21 @@ export class Host implements Part, StreamOpener {
       },
       init.redial,
     )
+    this.relays = new RelayAttachments({
+      peerId: components.identity.peerId,
+      connector: () => this.libp2p.services.connector,
+      onChange: () => this.#background.run(this.#storeOwnAddresses()),
+      log: this.#log,
+    })
+    const { relayFolder } = components
+    const households = relayFolder
+      ? new HouseholdRelay(new HouseholdStore(relayFolder), this.#log)
+      : undefined
     this.#streams = new PeerStreams({
+      households,
+      attachments: this.relays,
+      addrsOf: (peerId, signal) => this.addrsOf(peerId, { signal }),
+      mayDial: (peerId) => this.#mayDial(peerId),
       connections: () => this.#node?.getConnections() ?? [],
       isMember: (peerId) => this.#members.isMember(peerId),
       isDevice: (peerId) => this.#devices.has(peerId),
@@ -173,6 +193,8 @@ export class Host implements Part, StreamOpener {
         isKept: (connection) => {
           const peerId = connection.remotePeer.toString()
           if (this.#members.isMember(peerId) || this.#redial.isWanted(peerId)) return true
+          if (households?.has(connection) || this.relays.connectionTo(peerId) === connection)
+            return true
           return connection.direction === 'outbound' && this.#streams.reserved.has(connection)
         },
         ...(init.localIpv6 && {
@@ -193,6 +215,7 @@ export class Host implements Part, StreamOpener {
       onChange: (interfaces) => {
         void this.#neighbours?.use(interfaces)
         this.#redial.retryNow()
+        this.relays.retryNow()
       },
     })
   }
@@ -226,8 +249,10 @@ export class Host implements Part, StreamOpener {
         store: this.#store,
         logger: libp2pLogger(log, this.#clock, this.#stopping.signal),
         ...(await loadTransports(addrs, this.#dialTimeoutMs, this.#log)),
-        publish: (bound) => publishedAddrs(bound, this.#init),
-        foundAddrs: () => this.#reachability?.addrs() ?? [],
+        advertise: (bound, announced) => {
+          const [found, relayed] = [this.#reachability?.addrs() ?? [], this.relays.addrs()]
+          return advertisedAddrs({ bound, announced, found, relayed }, this.#init)
+        },
         agent: agentOf(this.#init.version, this.#init.name),
         dialTimeoutMs: this.#dialTimeoutMs,
         addressAgeMs: this.#addressAgeMs,
@@ -245,10 +270,8 @@ export class Host implements Part, StreamOpener {
         await this.#register(protocol, listener, options)
       }
       await Promise.all([this.#node.start(), this.#known.load()])
-      // Store our own addresses now. libp2p would only do so a second later, and until then no peer
-      // could list us as a provider.
-      const own = this.#node.getMultiaddrs().map((addr) => multiaddr(withoutPeer(addr)))
-      await this.#node.peerStore.patch(this.#node.peerId, { multiaddrs: own })
+      // libp2p would only do this a second later, and until then no peer could list us as a provider.
+      await this.#storeOwnAddresses()
     } catch (error) {
       await this.stop()
       const { name } = error instanceof Error ? error : { name: '' }
@@ -282,6 +305,7 @@ export class Host implements Part, StreamOpener {
     this.#monitor.stop()
     clearInterval(this.#renewing)
     try {
+      await this.relays.use([])
       await Promise.all([this.#neighbours?.stop(), this.#reachability?.stop(), this.#node?.stop()])
     } finally {
       await this.#background.settled()
@@ -363,9 +387,10 @@ export class Host implements Part, StreamOpener {
       const peerId = connection.remotePeer.toString()
       byPeer.set(peerId, [...(byPeer.get(peerId) ?? []), connection])
     }
-    return [...byPeer].map(([peerId, connections]) =>
-      describePeer(peerId, connections, this.#facts.get(peerId)),
-    )
+    return [...byPeer].map(([peerId, connections]) => ({
+      ...describePeer(peerId, connections, this.#facts.get(peerId)),
+      ...(connections.some(isPunched) && { isPunched: true }),
+    }))
   }
 
   /**
@@ -386,9 +411,9 @@ export class Host implements Part, StreamOpener {
     return this.#redial.wanted()
   }
 
-  /** Reports whether the search for peers on the local network is broken. */
+  /** Reports a broken search for peers on the local network, and relays that don't work. */
   facts(): Fact[] {
-    return this.#neighbours?.facts() ?? []
+    return [...(this.#neighbours?.facts() ?? []), ...this.relays.facts()]
   }
 
   /** Enables mDNS if the host was started without it. */
@@ -611,6 +636,10 @@ export class Host implements Part, StreamOpener {
       puncher: this.#streams.puncher,
       members: this.#members,
       mayDial: (peerId: string) => this.#mayDial(peerId),
+      // A device announces no addresses, and looks for a better route itself.
+      isDialable: (peerId: string) =>
+        this.#members.isMember(peerId) ||
+        (this.#mayDial(peerId) && !!this.#facts.get(peerId)?.listenAddrs?.length),
       background: this.#background,
       stopping: this.#stopping.signal,
       dialTimeoutMs: this.#dialTimeoutMs,
@@ -660,6 +689,14 @@ export class Host implements Part, StreamOpener {
     if (facts?.latencyMs === undefined) await this.ping(peer, { signal: this.#stopping.signal })
   }
 
+  /** Writes this node's addresses to the peer store, from which connected peers are told. */
+  async #storeOwnAddresses(): Promise<void> {
+    if (this.#stopping.signal.aborted) return
+    const { peerStore, peerId } = this.libp2p
+    const own = this.libp2p.getMultiaddrs().map((addr) => multiaddr(withoutPeer(addr)))
+    await peerStore.patch(peerId, { multiaddrs: own })
+  }
+
   #renewAddresses(peerId: string): Promise<void> {
     return this.#addresses.renew(peerId, this.#facts.get(peerId)?.listenAddrs ?? [])
   }
@@ -704,7 +741,15 @@ export class Host implements Part, StreamOpener {
     return connection.remotePeer.toString()
   }
 
+  /** Connects directly, or through a relay that the peer announces. */
   async #dial(target: DialAddress, text: string, options: AbortOptions): Promise<Connection> {
-    return dial(this.libp2p, target, text, { ...options, timeoutMs: this.#dialTimeoutMs })
+    const addrs = isPeerId(target) ? [] : [target].flat()
+    const peerId = isPeerId(target) ? target.toString() : peerIdOf(addrs[0])
+    const timeoutMs = this.#dialTimeoutMs
+    const wanted = peerId && { peerId, addrs: addrs.map(String), asksMembers: false }
+    const direct = (signal: AbortSignal) => this.libp2p.dial(target, { signal, force: false })
+    const connect = (signal: AbortSignal) =>
+      wanted ? this.#streams.routes.connect(wanted, signal, direct) : direct(signal)
+    return dial(connect, text, { ...options, timeoutMs })
   }
 }

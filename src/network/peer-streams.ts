@@ -4,23 +4,20 @@
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import { type AbortOptions, Deadline } from '../base/index.js'
-import type { Log } from '../observability/index.js'
 import { peerError } from './host/errors.js'
 import type { DpsLibp2p } from './host/libp2p.js'
 import { ReservedConnections, type ReservedStream } from './host/reserved.js'
 import { HolePuncher } from './nat/hole-punch.js'
 import { serveFormat } from './peer-format.js'
 import { PeerRoutes } from './peer-routes.js'
-import { MemberRelay } from './relay/relay.js'
+import { Relay, type RelayComponents } from './relay/relay.js'
 
-export interface PeerStreamsInit {
-  connections(): Connection[]
-  isMember(peerId: string): boolean
-  isDevice(peerId: string): boolean
+export interface PeerStreamsInit extends Omit<RelayComponents, 'isReserved' | 'connector'> {
+  /** Checks whether this node may connect to the peer on its own initiative. */
+  mayDial(peerId: string): boolean
   libp2p(): DpsLibp2p
   /** Timeout for connecting to a peer and opening the stream. */
   timeoutMs: number
-  log: Log
 }
 
 /**
@@ -29,30 +26,33 @@ export interface PeerStreamsInit {
  */
 export class PeerStreams {
   readonly reserved: ReservedConnections
+  readonly routes: PeerRoutes
   readonly puncher: HolePuncher
   readonly connectionsOf: (peerId: string) => Connection[]
-  readonly #relay: MemberRelay
+  readonly #relay: Relay
   readonly #timeoutMs: number
 
-  constructor({ connections, isMember, isDevice, libp2p, timeoutMs, log }: PeerStreamsInit) {
+  constructor(init: PeerStreamsInit) {
+    const { connections, isMember, isDevice, mayDial, libp2p, timeoutMs } = init
     this.#timeoutMs = timeoutMs
     // Compare ids as strings, because creating a PeerId requires parsing.
     this.connectionsOf = (peerId) =>
       connections().filter(({ remotePeer }) => remotePeer.toString() === peerId)
-    this.#relay = new MemberRelay({
-      isMember,
-      isDevice,
+    const connector = () => libp2p().services.connector
+    const isReserved = (connection: Connection) => this.reserved.has(connection)
+    this.#relay = new Relay({ ...init, isReserved, connector })
+    this.puncher = new HolePuncher({
       connections,
-      isReserved: (connection) => this.reserved.has(connection),
-      upgrader: () => libp2p().services.connector.upgrader,
-      log,
+      connector,
+      isMember,
+      mayAsk: ({ remotePeer, direct }) => {
+        const peerId = remotePeer.toString()
+        return isMember(peerId) || (!direct && (isDevice(peerId) || mayDial(peerId)))
+      },
     })
-    this.puncher = new HolePuncher(libp2p, isMember)
-    this.reserved = new ReservedConnections({
-      connectionsOf: this.connectionsOf,
-      libp2p,
-      routes: new PeerRoutes(this.#relay, this.puncher),
-    })
+    this.routes = new PeerRoutes(this.#relay, this.puncher)
+    const { connectionsOf, routes } = this
+    this.reserved = new ReservedConnections({ connectionsOf, libp2p, routes })
   }
 
   /** Registers the relay protocols and the protocol that reports this node's format. */

@@ -61,6 +61,7 @@ import {
 } from '../publishing/index.js'
 import type { SwarmNetwork } from '../read/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
+import type { DriveRelays } from './relays.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
 
 /** Default number of pings, which are sent sequentially as in ping(8). */
@@ -88,6 +89,7 @@ const COUNT_WAIT_MS = 1_000
 
 export interface ControlComponents {
   host: Host | undefined
+  relays: Pick<DriveRelays, 'list'>
   discovery: Discovery | undefined
   swarm: Pick<SwarmNetwork, 'noteTicket'> | undefined
   resolver: Pick<NameResolver, 'resolve'> | undefined
@@ -263,6 +265,7 @@ export class Control implements NodeControl {
       ...(space && { space, spaceAgeMs: this.#components.space.meter.ageMs }),
       ...(freeBytes !== undefined && { freeBytes }),
       ...(reachability && { reachability }),
+      ...(scope === undefined && { relays: this.#components.relays.list() }),
     }
   }
 
@@ -410,7 +413,7 @@ export class Control implements NodeControl {
     if (await this.#hasWhole(cid, discovery)) {
       yield {
         peerId: host.peerId,
-        addrs: host.addrs().map((addr) => addr.replace(/\/p2p\/.*/, '')),
+        addrs: host.addrs().map((addr) => addr.replace(/\/p2p\/\w+$/, '')),
       }
       found++
     }

@@ -15,7 +15,7 @@ import {
 } from '../gateway/index.js'
 import type { FailureScenario } from '../healing/index.js'
 import { namespaceTotals, nodeAsDevice, type PairStatus } from '../metadata/index.js'
-import type { Host } from '../network/index.js'
+import { GrantFile, type Host } from '../network/index.js'
 import type { ProtectedDisks } from '../protected-disks/index.js'
 import { RunningRecovery } from '../recovery/index.js'
 import { Control } from './control.js'
@@ -23,6 +23,7 @@ import type { DataPlane } from './data.js'
 import type { DurabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
+import { DriveRelays } from './relays.js'
 import { retireDisk } from './retire-disk.js'
 import { nodeNameOf, splitHostPort } from './settings.js'
 import type { Storage } from './storage.js'
@@ -52,9 +53,18 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   const { balancer, monitor, watch, failures, alerts } = durability
   // Without a network, the replica is only opened on demand.
   const state = () => cluster.open().then(metadataParts.state)
+  const relays = new DriveRelays({
+    attachments: settings.diskOf ? undefined : host?.relays,
+    metadata: metadataParts.metadata,
+    state: metadataParts.state,
+    file: new GrantFile(dir.paths.relay, 'drive'),
+    onChange: () => cluster.networkUp(),
+    log,
+  })
   const control = new Control(
     {
       host,
+      relays,
       discovery,
       swarm: data.swarm,
       resolver: data.resolver,
@@ -113,6 +123,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     node: control,
     problems: durability.problems,
     cluster,
+    relays,
     rollbacks: metadataParts.rollbacks,
     recovery: new RunningRecovery(
       {
@@ -289,6 +300,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   if (host !== undefined) {
     const serve = api.accept.bind(api)
     parts.push(new DeviceGate({ host, people, facts, contacts, serve, clock, log }))
+    if (settings.diskOf === undefined) parts.push(relays)
   }
   if (!settings.offline) {
     parts.push(apiFile(dir.paths.api, () => ({ url: api.url, token, instanceId })))

@@ -397,6 +397,7 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
       knownPeers,
       clusterClock: environment.clock,
       members,
+      relayFolder: settings.diskOf ? undefined : dir.paths.relay,
       log,
       metrics,
     },

@@ -43,7 +43,7 @@ export interface DeviceLinkStatus {
   clusterId: string
   /** The name of the connected node, or null if there is no connection. */
   node: string | null
-  /** The name of the member that relays the connection, or null for a direct connection. */
+  /** The name of the member or relay that passes the connection on, or null for a direct connection. */
   relay: string | null
   hasQuorum: boolean
   /**
@@ -132,7 +132,7 @@ export class DeviceLink {
       id,
       clusterId,
       node: session?.name ?? null,
-      relay: session?.relay?.name ?? null,
+      relay: session?.relayName ?? null,
       hasQuorum: session?.notice.hasQuorum ?? false,
       error: error ? { code: error.code, message: error.message, hint: error.hint ?? '' } : null,
     }
@@ -193,7 +193,8 @@ export class DeviceLink {
     const { token, clusterId, nodes } = this.#file
     const all = withAddrs(nodes, this.#init.addrs ?? [])
     const mdns = this.#init.mdns === true && this.#session === undefined
-    return await findNode(await this.#dialer, all, { token, clusterId }, signal, { mdns })
+    const options = { mdns, punches: true }
+    return await findNode(await this.#dialer, all, { token, clusterId }, signal, options)
   }
 
   #use(session: NodeSession): NodeSession {
@@ -214,7 +215,7 @@ export class DeviceLink {
       this.onChange?.()
     }
     session.onNotice()
-    const through = session.relay === undefined ? '' : ` through ${session.relay.name}`
+    const through = session.relayName === undefined ? '' : ` through ${session.relayName}`
     this.#init.log?.info({ peer: session.node.peerId }, `connected to ${session.name}${through}`)
     this.onChange?.()
     return session

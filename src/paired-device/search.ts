@@ -1,8 +1,15 @@
 /** Selects the node that a device should connect to. */
 
 import type { DeviceHello, KnownNode } from '../api-protocol/index.js'
-import { childController, Deadline, DpsError, delay, toDpsError } from '../base/index.js'
-import type { Dialer } from '../network/index.js'
+import {
+  childController,
+  Deadline,
+  DpsError,
+  delay,
+  toDpsError,
+  withDeadline,
+} from '../base/index.js'
+import type { Dialer, PeerConnection } from '../network/index.js'
 import { ask, NodeSession, nameOf, removedError } from './session.js'
 
 /**
@@ -31,6 +38,11 @@ const LAN_MS = 1_500
  * mDNS responses.
  */
 const LAN_ADDRS_MAX = 64
+/**
+ * Limits the wait for hole punching. It takes about eight round trips, and the greeting of the relayed
+ * session has taken two.
+ */
+const PUNCH = { minMs: 300, greetings: 4, maxMs: 3_000 }
 /** Maximum number of nodes listed in an error message. */
 const NAMED_MAX = 4
 
@@ -39,10 +51,13 @@ const NAMED_MAX = 4
  * above a direct connection to a witness, because a witness would have to fetch and forward all
  * data, and could read it.
  */
-export function rankOf({ notice, relay, node }: NodeSession, nodes: readonly KnownNode[]): number {
+export function rankOf(
+  { notice, relayName, node }: NodeSession,
+  nodes: readonly KnownNode[],
+): number {
   if (!notice.hasQuorum) return 4
   if (notice.isWitness) return 3
-  if (relay !== undefined) return 2
+  if (relayName !== undefined) return 2
   return node.peerId === nodes[0]?.peerId ? 0 : 1
 }
 
@@ -52,6 +67,7 @@ export function rankOf({ notice, relay, node }: NodeSession, nodes: readonly Kno
  *
  * @param options.mdns whether to search the local network for the same peer ids if no node responds
  *   at its known addresses
+ * @param options.punches whether to try hole punching if the node was reached through a relay
  * @throws UNAUTHENTICATED if the cluster doesn't recognize the token, UNAVAILABLE
  *   (NODE_UNREACHABLE) if no node responds, FAILED_PRECONDITION (OTHER_FORMAT) if only nodes with
  *   an incompatible format respond
@@ -61,7 +77,7 @@ export async function findNode(
   nodes: readonly KnownNode[],
   hello: DeviceHello,
   signal: AbortSignal | undefined,
-  { mdns = false } = {},
+  { mdns = false, punches = false } = {},
 ): Promise<NodeSession> {
   const search = new Search(dialer, hello, signal)
   const sessions = await search.run(nodes, mdns)
@@ -73,7 +89,10 @@ export async function findNode(
   for (const session of sessions) {
     if (session !== chosen && session !== chosen?.relay) void session.close()
   }
-  if (chosen !== undefined) return Object.assign(chosen, { ownsRelay: true })
+  if (chosen !== undefined) {
+    chosen.ownsRelay = true
+    return punches ? await leaveRelay(dialer, chosen, hello, signal) : chosen
+  }
   signal?.throwIfAborted()
   if (search.isUnknown) throw removedError()
   if (search.formatError !== undefined) throw search.formatError
@@ -81,8 +100,38 @@ export async function findNode(
   const why = named.map((node) => `${nameOf(node)}: ${search.whyNot(node)}`).join(', ')
   throw new DpsError('UNAVAILABLE', `the drive is unreachable (${why})`, {
     reason: 'NODE_UNREACHABLE',
-    hint: 'check your network connection and that a node is running; to connect from outside your local network, one node needs a public address',
+    hint: 'check your network connection and that a node is running; to connect from outside your local network, the drive needs a relay or a public address',
   })
+}
+
+/**
+ * Replaces a session through a household's relay with a direct one, if hole punching succeeds within
+ * a few round trips. A failed attempt only shows as silence, and every command waits for it.
+ */
+async function leaveRelay(
+  dialer: Dialer,
+  relayed: NodeSession,
+  hello: DeviceHello,
+  signal: AbortSignal | undefined,
+): Promise<NodeSession> {
+  if (relayed.relayName === undefined || relayed.relay !== undefined) return relayed
+  const timeoutMs = Math.min(PUNCH.maxMs, PUNCH.minMs + PUNCH.greetings * relayed.greetingMs)
+  const options = { signal }
+  let line: PeerConnection | undefined
+  try {
+    line = await withDeadline(timeoutMs, 'it', (each) => dialer.punch(relayed.line, each), options)
+    const greet = (each: AbortSignal) => ask(line!, hello, each)
+    const greeting = await withDeadline(SEARCH_MS, 'the node', greet, options)
+    if (greeting.notice.verdict === 'accepted') {
+      void relayed.close()
+      return new NodeSession({ node: relayed.node, line }, greeting)
+    }
+  } catch {
+    // The relayed session still works.
+  }
+  void line?.close()
+  if (relayed.isOpen) return relayed
+  throw relayed.unreachableError('closed the connection')
 }
 
 class Search {
@@ -185,10 +234,10 @@ class Search {
       ? this.#dialer.dial(node.peerId, node.addrs, signal)
       : this.#dialer.dialThrough(relay.line, node.peerId, signal))
     try {
-      const { notice, messages } = await ask(line, this.#hello, signal)
+      const greeting = await ask(line, this.#hello, signal)
       this.#answered.add(node.peerId)
-      const { verdict, message } = notice
-      if (verdict === 'accepted') return new NodeSession({ node, line, relay }, notice, messages)
+      const { verdict, message } = greeting.notice
+      if (verdict === 'accepted') return new NodeSession({ node, line, relay }, greeting)
       if (verdict === 'unknown') {
         this.isUnknown = true
         this.#endAfter(BETTER_MS)

@@ -29,18 +29,26 @@ export interface SessionRoute {
   relay?: NodeSession | undefined
 }
 
-/**
- * Opens a device protocol stream and sends `hello`. Returns the node's first status notice, and the
- * stream on which later notices arrive.
- */
+/** A node's response to a device's request. */
+export interface Greeting {
+  notice: NodeNotice
+  /** The stream on which later notices arrive. */
+  messages: StreamMessages
+  /** How long it took, in milliseconds. */
+  tookMs: number
+}
+
+/** Opens a device protocol stream, sends `hello`, and waits for the node's first status notice. */
 export async function ask(
   line: PeerConnection,
   hello: DeviceHello,
   signal: AbortSignal,
-): Promise<{ notice: NodeNotice; messages: StreamMessages }> {
+): Promise<Greeting> {
+  const startedMs = performance.now()
   const messages = messagesOf(await line.openStream(DEVICE_PROTOCOL, signal), NOTICE_BYTES_MAX)
   await messages.write(encodeHello(hello), { signal })
-  return { notice: decodeNotice(await messages.read({ signal })), messages }
+  const notice = decodeNotice(await messages.read({ signal }))
+  return { notice, messages, tookMs: performance.now() - startedMs }
 }
 
 /**
@@ -51,6 +59,8 @@ export class NodeSession {
   readonly node: KnownNode
   readonly line: PeerConnection
   readonly relay: NodeSession | undefined
+  /** How long the node took to accept the device, in milliseconds. */
+  readonly greetingMs: number
   /** The most recent notice from the node. Its `nodes` list is never empty. */
   notice: NodeNotice
   /** True if no other session uses this session's relay, so that both can be closed together. */
@@ -60,7 +70,8 @@ export class NodeSession {
   readonly #watch: NodeJS.Timeout
   #closing: Promise<unknown> | undefined
 
-  constructor({ node, line, relay }: SessionRoute, notice: NodeNotice, messages: StreamMessages) {
+  constructor({ node, line, relay }: SessionRoute, { notice, messages, tookMs }: Greeting) {
+    this.greetingMs = tookMs
     this.node = node
     this.line = line
     this.relay = relay
@@ -79,6 +90,11 @@ export class NodeSession {
   /** Whether the session is usable. It becomes false as soon as `close` is called. */
   get isOpen(): boolean {
     return this.#closing === undefined
+  }
+
+  /** The name of the member or relay that the connection leads through. Undefined if it is direct. */
+  get relayName(): string | undefined {
+    return this.relay?.name ?? this.line.relayName
   }
 
   /** The node's display name. */

@@ -1,11 +1,12 @@
 /**
- * Parses the kinds of untrusted input that several modules receive: XML, IP addresses and ignore
- * patterns.
+ * Parses the kinds of untrusted input that several modules receive: XML, IP addresses, relay
+ * addresses and ignore patterns.
  *
  * Goals: one parser per format, each a maintained library wrapped in our own limits.
  *
  * Non-goals: formats that only one module reads, and the messages in `protos/`.
  */
+export * from './circuit.js'
 export * from './ignore-patterns.js'
 export { isLoopback, networkOf, parseIp } from './ip.js'
 export { parseXmlTree, type XmlTag } from './xml.js'

@@ -145,6 +145,10 @@ async function members({ run }: Recorder): Promise<void> {
   await run({ type: 'setNodeMachine', machine: A, diskPath: '/mnt/a/dps', ...last })
   await run({ type: 'noteSpareCopy', completeAtMs: TIME_MS, ...last })
   await run({ type: 'setAlertChannels', mail: bytes(8), webhook: bytes(9) })
+  const secrets = { secret: new Uint8Array(32).fill(1), credential: new Uint8Array(32).fill(2) }
+  const relay = { peerId: A, addr: '/dns/relay.example.org/tcp/4101', householdId: 'a', ...secrets }
+  await run({ type: 'setRelay', peerId: A, relay })
+  await run({ type: 'setRelay', peerId: A })
 }
 
 async function files(log: Recorder): Promise<void> {

@@ -168,6 +168,7 @@ export async function startApi(
       copiesCheck: scripted(fakes.copiesCheck),
       monitor: scripted(fakes.monitor),
       alerts: scripted(undefined),
+      relays: scripted(undefined),
       buckets: scripted(fakes.buckets) as Buckets,
       hashes: new HashPool(),
       pathLocks: scripted(undefined),

@@ -55,7 +55,7 @@ function world(...dialled: FakeConnection[]) {
   const own = new ReservedConnections({
     connectionsOf: () => open,
     libp2p: () => libp2p,
-    routes: { connect: (_peerId, _isReserved, signal, dial) => dial(signal) },
+    routes: { connect: (_target, signal, dial) => dial(signal) },
   })
   const shared = () => own.openShared(PEER, CHUNK, signal)
   return { own, open, forced, shared, raft: () => own.openReserved(PEER, RAFT, [], signal) }

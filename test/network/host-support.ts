@@ -54,6 +54,7 @@ export async function startHost(init: TestHostInit = {}): Promise<TestHost> {
       identity,
       dhtPath: join(dir, 'dht'),
       knownPeers: tables.known,
+      relayFolder: join(dir, 'relay'),
       log,
       ...(init.members && { members: init.members }),
     },

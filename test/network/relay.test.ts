@@ -123,7 +123,7 @@ test('relay: a slow receiver slows down the sender', async () => {
 
 test('relay: forwards the last bytes of a sender that finished while paused', async () => {
   const [[sender, fromSender], [toReceiver, receiver]] = [await streamPair(), await streamPair()]
-  joinStreams(fromSender, toReceiver, () => true)
+  joinStreams(fromSender, toReceiver, { isAllowed: () => true })
   fromSender.pause()
   sender.send(new Uint8Array(1000))
   await sender.close()

@@ -31,6 +31,7 @@ async function controlWith(
     space: { meter: { current: async () => undefined } },
     protectedDisks: { list: async () => [], isRestoring: false },
     spares: { count: async () => {}, list: () => [], suggestion: () => '' },
+    relays: { list: () => [] },
     ...given,
   }
   const settings = await loadSettings({ dataDir: tempDir(), flags: {}, env: {} })

@@ -100,6 +100,7 @@ test('node: only stored content is announced', async () => {
   const control = new Control(
     {
       host: undefined,
+      relays: { list: () => [] },
       reputation: undefined,
       swarm: undefined,
       resolver: undefined,

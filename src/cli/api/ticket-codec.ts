@@ -10,7 +10,7 @@ import { CID } from 'multiformats/cid'
 import * as Multihash from 'multiformats/hashes/digest'
 import { wireBytes } from '../../base/index.js'
 import { formatCid, parseCid, sha256 } from '../../content/index.js'
-import { isLoopback } from '../../parsing/index.js'
+import { isLoopback, relayIn } from '../../parsing/index.js'
 import { TicketHolder, TicketMessage } from '../../wire/ticket/ticket.js'
 import { usageError } from '../output/errors.js'
 import { TICKET_PREFIX, type Ticket, type TicketPeer } from './ticket.js'
@@ -33,7 +33,9 @@ const HOLDER_ADDRS_MAX = 4
 const PRINTED_HOLDER_ADDRS_MAX = 2
 /** Maximum total size, in bytes, of the holders in a ticket. It adds about 300 characters. */
 const HOLDERS_BYTES_MAX = 220
-/** Matches the multiaddrs that may be dialed from a ticket: direct TCP and QUIC addresses. */
+/** Maximum number of the publisher's relays in a ticket. Each adds about 70 characters. */
+const PRINTED_RELAYS_MAX = 2
+/** Matches the direct multiaddrs that may be dialed from a ticket: TCP and QUIC addresses. */
 const DIRECT_ADDR = /^\/(ip[46]|dns[46]?)\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
 
 /**
@@ -45,7 +47,10 @@ export function formatTicket({ cid, label, name, publisher, holders = [] }: Tick
     // A named ticket has no CID, so that 0.4.0 can't mistake an old version for the newest.
     ...(label ? { label } : { cid: wireBytes(parseCid(cid).bytes) }),
     name,
-    ...encodePeer(publisher.peerId, usefulAddrs(publisher.addrs)),
+    ...encodePeer(publisher.peerId, [
+      ...usefulAddrs(publisher.addrs),
+      ...relayedAddrs(publisher.addrs),
+    ]),
   }
   const textWith = (holders: TicketHolder[]) => {
     const message = TicketMessage.encode({ ...fields, holders })
@@ -61,7 +66,13 @@ function printedHolders(holders: readonly TicketPeer[]): TicketHolder[] {
   const printed: TicketHolder[] = []
   for (const { peerId, addrs } of holders) {
     // The first address is the one that has worked for the publisher.
-    const best = [...new Set([...usefulAddrs(addrs.slice(0, 1)), ...usefulAddrs(addrs)])]
+    const best = [
+      ...new Set([
+        ...usefulAddrs(addrs.slice(0, 1)),
+        ...relayedAddrs(addrs),
+        ...usefulAddrs(addrs),
+      ]),
+    ]
     const holder = encodePeer(peerId, best.slice(0, PRINTED_HOLDER_ADDRS_MAX))
     const { length } = TicketHolder.encode(holder)
     if (best.length === 0 || length > leftBytes) continue
@@ -117,7 +128,7 @@ function decodePeer({ peerId, addrs }: TicketHolder): TicketPeer {
   const texts = addrs.map((addr) => attempt(() => multiaddr(addr).toString()) ?? '')
   return {
     peerId: base58btc.baseEncode(Multihash.decode(peerId).bytes),
-    addrs: texts.filter((addr) => DIRECT_ADDR.test(addr)),
+    addrs: texts.filter((addr) => DIRECT_ADDR.test(addr) || relayIn(addr)),
   }
 }
 
@@ -132,6 +143,12 @@ export function usefulAddrs(addrs: readonly string[]): string[] {
   const remote = direct.filter((addr) => !isLoopback(hostOf(addr)))
   const ranked = [...new Set(remote.length > 0 ? remote : direct)].sort((a, b) => rank(a) - rank(b))
   return ranked.slice(0, PRINTED_ADDRS_MAX)
+}
+
+/** Returns a peer's addresses at its newest relays, without its peer id. */
+function relayedAddrs(addrs: readonly string[]): string[] {
+  const relayed = addrs.filter(relayIn).map((addr) => addr.replace(/\/p2p\/\w+$/, ''))
+  return [...new Set(relayed)].slice(-PRINTED_RELAYS_MAX)
 }
 
 /**

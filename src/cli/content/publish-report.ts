@@ -5,6 +5,7 @@
 
 import { posix } from 'node:path'
 import type { Added, Copy, Excluded, NameStatus, PublishEvent } from '../../api-protocol/index.js'
+import { relayIn } from '../../parsing/index.js'
 import type { CommandContext } from '../api/context.js'
 import type { TicketPeer } from '../api/ticket.js'
 import { incompleteStreamError } from '../api/unfinished.js'
@@ -131,7 +132,8 @@ export class PublishReport {
       else {
         const it = named.name === '' ? 'it' : shown(named.name)
         const what = label ? `the newest version of ${it}` : it
-        context.line(`\nAnyone on your network can fetch ${what} with this ticket:\n`)
+        const who = publisher.addrs.some(relayIn) ? 'Anyone' : 'Anyone on your network'
+        context.line(`\n${who} can fetch ${what} with this ticket:\n`)
         // A local path to the program would be meaningless on another machine.
         const program = /[/\\]/.test(context.io.program) ? 'dps-node' : context.io.program
         context.line(`  ${context.bold(`${program} get ${ticket}`)}\n`)

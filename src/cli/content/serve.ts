@@ -16,11 +16,13 @@ import { asReceived, loadDownloadLink } from '../../gateway/index.js'
 import type { PublishOptions } from '../../ingest/index.js'
 import { localError } from '../../localfs/index.js'
 import type { Host } from '../../network/index.js'
+import { relayIn } from '../../parsing/index.js'
 import type { CommandContext } from '../api/context.js'
 import { createTemporaryPeer } from '../api/temporary-peer.js'
 import { displayPath } from '../local/get-place.js'
 import { type PathSource, sourceOf } from '../local/sources.js'
 import { count, humanBytes, shown } from '../output/format.js'
+import { publishingRelays } from '../relay/folder.js'
 import { type PublishReport, WEB_HINT } from './publish-report.js'
 
 const REDRAW_MS = 250
@@ -50,6 +52,8 @@ export async function serve(context: CommandContext, init: ServeInit): Promise<n
   const peer = await createTemporaryPeer(context, { role: 'publisher', onServed })
   const fetchers = new Fetchers(context, peer.host)
   await peer.start()
+  const relays = await publishingRelays(context)
+  await peer.host.relays.use(relays)
   const hasher = peer.hasher()
   context.onClose(() => hasher.close())
   context.progress.start('hashing')
@@ -79,6 +83,10 @@ export async function serve(context: CommandContext, init: ServeInit): Promise<n
   }
   const url =
     webPort === undefined ? undefined : await openLink(context, peer, fetchers, whole, webPort)
+  // The ticket must work as soon as it is printed.
+  await peer.host.relays.settled({ signal })
+  for (const { problem } of relays.map((relay) => peer.host.relays.statusOf(relay)))
+    if (problem !== '') context.noteAsIs(`warning: ${problem}`)
   const publisher = { peerId: peer.host.peerId, addrs: peer.host.addrs() }
   await report.printTickets(publisher, { name, isBundled, isNeeded: true })
   // On a terminal the link comes last, because its QR code fills the screen.
@@ -238,7 +246,8 @@ class Fetchers {
 
   #joined(peerId: string) {
     const { addr = '', name } = this.#host.peers().find((peer) => peer.peerId === peerId) ?? {}
-    const ip = addr.replace(/^\/ip6zone\/[^/]+/, '').split('/')[2] ?? peerId
+    const direct = addr.replace(/^\/ip6zone\/[^/]+/, '').split('/')[2] ?? peerId
+    const ip = relayIn(addr) ? 'a peer behind a relay' : direct
     const fetcher = { label: name === undefined ? ip : `${shown(name)} (${ip})`, sentBytes: 0 }
     this.#active.set(peerId, fetcher)
     this.#peers.add(peerId)

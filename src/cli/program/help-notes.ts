@@ -15,6 +15,13 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   connect: [
     'A device offers only WebDAV, at an address that works on that computer while dps-node is running.',
   ],
+  'relay add': [
+    'It lists what strangers will be able to fetch, and asks first. All machines of the drive use the relay. A new code of the same relay replaces the earlier one.',
+    'On a machine without a drive, and on a device, the relay is used only for what "publish" serves from there.',
+  ],
+  'relay invite': [
+    'Run it while "relay serve" or a node is running on this machine. The code can be used once.',
+  ],
   put: ['On a device, --ttl works only for single files.'],
   cp: [
     'The copy shares its stored data with the original, but counts towards quotas. Folders are never merged.',

@@ -54,7 +54,7 @@ export function firstHelp(program: string): string {
 /** Maps each heading of `help all` to the commands listed under it, separated by spaces. */
 export const SUBJECTS: Readonly<Record<string, string>> = {
   'This node': 'start stop status id service config disk init reset diag',
-  'Publishing and peers': 'publish pin swarm routing ping',
+  'Publishing and peers': 'publish pin swarm relay routing ping',
   Files: 'put get cat ls stat du find mkdir mv cp rm expire events',
   'Earlier versions and backup': 'undo versions restore trash history purge vault recover',
   'Devices and other programs': 'web sync device mount umount connect s3',

@@ -40,6 +40,7 @@ import { addHistoryCommands } from './history.js'
 import { addLocalCommands } from './local.js'
 import { addNamespaceCommands } from './namespace.js'
 import { addProgramCommands } from './programs.js'
+import { addRelayCommands } from './relays.js'
 import { addSyncCommands } from './sync.js'
 import { pathOf, unknownCommand } from './unknown-command.js'
 import { addVaultCommands } from './vault.js'
@@ -171,6 +172,7 @@ export function buildProgram(init: ProgramInit): Command {
     addDeviceCommands(build)
     addDurabilityCommands(build)
     addAlertCommands(build)
+    addRelayCommands(build)
     addHistoryCommands(build)
     addVaultCommands(build)
     addProgramCommands(build)

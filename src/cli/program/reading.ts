@@ -15,6 +15,7 @@ export const READING_COMMANDS: ReadonlySet<string> = new Set([
   'events',
   'mount',
   'pin ls',
+  'relay ls',
   'trash ls',
   'history ls',
   'history show',

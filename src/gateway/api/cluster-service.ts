@@ -10,6 +10,7 @@ import type {
   AuthorityControl,
   ClusterControl,
   RecoveryControl,
+  RelayControl,
   RollbackControl,
 } from '../services.js'
 import { newAuthority } from '../tls/certificates.js'
@@ -21,6 +22,7 @@ export interface ClusterServiceComponents {
   problems: Pick<ProblemList, 'current'>
   rollbacks: Pick<RollbackControl, 'record'>
   recovery: RecoveryControl
+  relays: RelayControl
   addedSpace: AddedSpace
   authorities: AuthorityControl
   clock?: Clock
@@ -39,6 +41,7 @@ export function clusterService(
     problems,
     rollbacks,
     recovery,
+    relays,
     addedSpace,
     authorities,
     clock = systemClock,
@@ -145,6 +148,16 @@ export function clusterService(
         if (!current && former.length > 0) await authorities.open(createAuthority, unchecked)
         return { ...removal, authorities: await authorities.names(unchecked) }
       },
+    },
+    addRelay: {
+      verb: 'manage',
+      run: async ({ code, dryRun }, { options }) => ({
+        relay: await relays.add(code, { ...options, dryRun }),
+      }),
+    },
+    removeRelay: {
+      verb: 'manage',
+      run: ({ relay }, { options }) => relays.remove(relay, options).then(() => ({})),
     },
     showAuthority: { verb: 'manage', run: (_, { options }) => authorities.names(options) },
     replaceAuthority: {

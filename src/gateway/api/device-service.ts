@@ -20,6 +20,7 @@ import {
   rightsOfUser,
   TOKEN_ADDRS_MAX,
 } from '../../metadata/index.js'
+import { relayIn } from '../../parsing/index.js'
 import { APP_LOGIN_MS, type AppLogins, loginNameOf } from '../access/app-logins.js'
 import { mayUse, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
 import { checkMayGrant, newToken } from '../access/principals.js'
@@ -203,9 +204,12 @@ async function holderOf(
  */
 function addrsForCode(nodes: readonly KnownNode[]): string[] {
   const all = nodes.flatMap(({ peerId, addrs }, node) =>
-    // The first node is the inviting node. Two of its addresses are chosen before any of the
-    // others.
-    addrs.map((addr, at) => ({ addr: `${addr}/p2p/${peerId}`, turn: node === 0 ? at - 1 : at })),
+    // The first node is the inviting node. Its relays and two of its other addresses are chosen before
+    // any of the others.
+    addrs.map((addr, at) => {
+      const turn = node > 0 ? at : relayIn(addr) ? 0 : at - 1
+      return { addr: `${addr}/p2p/${peerId}`, turn }
+    }),
   )
   if (all.length > 0) {
     const chosen = all.sort((a, b) => a.turn - b.turn).slice(0, TOKEN_ADDRS_MAX)

@@ -52,6 +52,7 @@ import type {
   QuestionControl,
   QuotaControl,
   RecoveryControl,
+  RelayControl,
   RollbackControl,
   S3KeyControl,
   ScrubControl,
@@ -126,6 +127,7 @@ export interface Services extends ContentServiceComponents {
   questions: QuestionControl
   rollbacks: RollbackControl
   recovery: RecoveryControl
+  relays: RelayControl
   audit?: AuditLog
 }
 

@@ -1,7 +1,7 @@
 /** The information that a node reports to devices about itself and its cluster. */
 import { DEVICE_ADDRS_MAX, DEVICE_NODES_MAX, type KnownNode } from '../../api-protocol/index.js'
 import type { Cluster, ClusterMembers } from '../../metadata/index.js'
-import { parseIp } from '../../parsing/index.js'
+import { parseIp, relayIn } from '../../parsing/index.js'
 
 export interface ClusterFactsComponents {
   cluster: Pick<Cluster, 'brief' | 'failure'>
@@ -61,15 +61,17 @@ export class ClusterFacts {
 }
 
 /**
- * Returns the TCP addresses, most widely reachable first. The order matters because an invitation
- * can hold only a few.
+ * Returns the TCP addresses and those at relays, the most useful first. The order matters because an
+ * invitation can hold only a few.
  */
 function usableAddrs(addrs: readonly string[]): string[] {
   const plain = addrs.map((addr) => addr.replace(/\/p2p\/[^/]+$/, ''))
-  return plain
+  const relayed = plain.filter(relayIn)
+  const direct = plain
     .filter((addr) => /^\/\w+\/[^/]+\/tcp\/\d+$/.test(addr) && rangeOf(addr) !== 'linkLocal')
     .sort((a, b) => rankOf(a) - rankOf(b))
-    .slice(0, DEVICE_ADDRS_MAX)
+  // An invitation always has a node's first two addresses.
+  return [...direct.slice(0, 2), ...relayed, ...direct.slice(2)].slice(0, DEVICE_ADDRS_MAX)
 }
 
 function rankOf(addr: string): number {

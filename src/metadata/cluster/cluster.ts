@@ -35,6 +35,7 @@ import {
 } from '../../base/index.js'
 import type { Fact } from '../../health/index.js'
 import type { Log, Metrics } from '../../observability/index.js'
+import { relayIn } from '../../parsing/index.js'
 import { type NodeId, nodeIdOf, peerOf } from '../../raft/index.js'
 import type {
   InvitationRecord,
@@ -283,7 +284,7 @@ export class Cluster implements Part {
     await this.#upkeep.start()
   }
 
-  /** Signals that the network has started, so that this node can publish its addresses. */
+  /** Signals that the network has started or has new addresses, so that this node publishes them. */
   networkUp(): void {
     this.#upkeep.wake()
   }
@@ -435,7 +436,8 @@ export class Cluster implements Part {
       .flatMap(({ nodeId, addrs }) =>
         addrs.slice(0, 2).map((addr) => `${addr}/p2p/${peerOf(nodeId)}`),
       )
-    const addrs = [...own.slice(0, TOKEN_ADDRS_MAX / 2), ...others].slice(0, TOKEN_ADDRS_MAX)
+    const direct = own.filter((addr) => !relayIn(addr)).slice(0, TOKEN_ADDRS_MAX / 2)
+    const addrs = [...direct, ...own.filter(relayIn), ...others].slice(0, TOKEN_ADDRS_MAX)
     const token = encodeToken({ clusterId, invitationId: id, secret, addrs, expiresAtMs })
     return { id, token, expiresAtMs, uses }
   }

@@ -2,7 +2,7 @@
 
 import { CONTENT_COMMANDS } from '../contents/index.js'
 import { LOCK_COMMANDS } from '../locks/index.js'
-import { CLUSTER_COMMANDS, setAlertChannels } from '../members/index.js'
+import { CLUSTER_COMMANDS, setAlertChannels, setRelay } from '../members/index.js'
 import { NAMESPACE_COMMANDS } from '../namespace/index.js'
 import { HISTORY_COMMANDS } from '../seals/index.js'
 import { type CommandHandler, noteSetBack, raiseLevel } from '../state-machine/index.js'
@@ -27,6 +27,7 @@ export const COMMANDS = [
   ...SESSION_COMMANDS,
   ...CLUSTER_COMMANDS,
   setAlertChannels,
+  setRelay,
   ...NAMESPACE_COMMANDS,
   ...CONTENT_COMMANDS,
   seal,

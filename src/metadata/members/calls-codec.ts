@@ -20,6 +20,7 @@ import { createHash } from 'node:crypto'
 import { base58btc } from 'multiformats/bases/base58'
 import { DpsError, wireBytes } from '../../base/index.js'
 import { type DescribedProblem, NEVER } from '../../health/index.js'
+import { relayIn } from '../../parsing/index.js'
 import type { NodeId } from '../../raft/index.js'
 import {
   DrillRequest,
@@ -67,6 +68,13 @@ const FOR_DEVICE: typeof FOR_NODE = {
   hint: 'copy the whole code, or create a new one on a machine that hosts the drive with: dps-node device invite',
   use: 'this is a device code; to use it, run: dps-node device join CODE',
 }
+const FOR_RELAY: typeof FOR_NODE = {
+  prefix: 'dpsrelay1',
+  name: 'code',
+  other: 'this is not a relay code',
+  hint: 'copy the whole code, or create a new one on the relay with: dps-node relay invite',
+  use: 'this is a relay code; to use it, run: dps-node relay add CODE',
+}
 const TOKEN_CHARS_MAX = 8192
 const CHECK_BYTES = 4
 
@@ -93,6 +101,37 @@ export function encodeToken(token: Token): string {
  */
 export function encodeDeviceCode(token: Token): string {
   return encodeInvitation(token, FOR_DEVICE)
+}
+
+/** The content of a code from `relay invite`. `addr` is a TCP multiaddr without the peer id. */
+interface RelayInvitation {
+  peerId: string
+  addr: string
+  householdId: string
+  secret: Uint8Array
+}
+
+/**
+ * Encodes a relay code: `dpsrelay1`, followed by the same encoding as a device code. `clusterId` is
+ * `relay`, `invitationId` is the household's id, and the only address is the relay's.
+ */
+export function encodeRelayCode({ peerId, addr, householdId, secret }: RelayInvitation): string {
+  const token = { clusterId: 'relay', invitationId: householdId, secret, expiresAtMs: 0 }
+  return encodeInvitation({ ...token, addrs: [`${addr}/p2p/${peerId}`] }, FOR_RELAY)
+}
+
+/**
+ * Decodes a relay code. The inverse of {@link encodeRelayCode}.
+ *
+ * @throws INVALID_ARGUMENT if the text is not a complete code. The message never contains the code
+ */
+export function decodeRelayCode(text: string): RelayInvitation {
+  const { invitationId: householdId, secret, addrs } = decodeInvitation(text, FOR_RELAY)
+  const relay = relayIn(`${addrs[0]}/p2p-circuit`)
+  if (relay !== undefined) return { ...relay, householdId, secret }
+  throw new DpsError('INVALID_ARGUMENT', 'this code has no usable address', {
+    hint: FOR_RELAY.hint,
+  })
 }
 
 function encodeInvitation(token: Token, { prefix }: typeof FOR_NODE): string {
@@ -130,7 +169,7 @@ export function decodeDeviceCode(text: string): Token {
 function decodeInvitation(text: string, { prefix, name, other, hint }: typeof FOR_NODE): Token {
   const trimmed = text.trim()
   if (!trimmed.startsWith(prefix) || trimmed.length > TOKEN_CHARS_MAX) {
-    const meant = [FOR_NODE, FOR_DEVICE].find(
+    const meant = [FOR_NODE, FOR_DEVICE, FOR_RELAY].find(
       (kind) => kind.prefix !== prefix && trimmed.startsWith(kind.prefix),
     )
     throw new DpsError('INVALID_ARGUMENT', other, { hint: meant?.use ?? hint })

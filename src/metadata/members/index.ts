@@ -15,6 +15,7 @@ export {
   decodePagesRequest,
   decodeProbe,
   decodeProbeRequest,
+  decodeRelayCode,
   decodeReportRequest,
   decodeReports,
   decodeStanding,
@@ -28,6 +29,7 @@ export {
   encodePagesRequest,
   encodeProbe,
   encodeProbeRequest,
+  encodeRelayCode,
   encodeReportRequest,
   encodeReports,
   encodeStanding,
@@ -76,4 +78,5 @@ export {
   readNode,
   withFormer,
 } from './records.js'
+export { RELAYS_KEY, RELAYS_MAX, readRelays, setRelay } from './relays.js'
 export type * from './types.js'

@@ -50,7 +50,11 @@ export const RELEASES: Release[] = [
     versions: { 91: 2, 140: 2, 160: 2, 220: 2, 223: 2, 224: 2 },
   },
   { name: '0.4.0', commands: [147], versions: { 50: 2, 140: 3, 142: 2, 160: 3 } },
-  { name: '0.5.0', commands: [129], versions: { 50: 3, 53: 2, 59: 2, 140: 4, 166: 2, 167: 2 } },
+  {
+    name: '0.5.0',
+    commands: [129, 251],
+    versions: { 50: 3, 53: 2, 59: 2, 140: 4, 166: 2, 167: 2 },
+  },
 ]
 
 /** The feature level of a new cluster, which every program supports. */

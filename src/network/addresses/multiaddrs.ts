@@ -59,3 +59,8 @@ export function withoutPeer(addr: Multiaddr): string {
 export function withPeer(addr: string, peerId: string): string {
   return `${addr}/p2p/${peerId}`
 }
+
+/** Checks whether a multiaddr leads through a relay. */
+export function isRelayed(addr: Multiaddr): boolean {
+  return addr.getComponents().some(({ name }) => name === 'p2p-circuit')
+}

@@ -93,6 +93,8 @@ interface PeerState {
    * in flight.
    */
   outdated: PeerLink | undefined
+  /** Set while new calls wait, so that those on the outdated link can finish. */
+  draining?: NodeJS.Timeout | undefined
   opening: Promise<PeerLink> | undefined
   calls: Map<number, PendingPeerCall>
   nextCallId: number
@@ -101,6 +103,9 @@ interface PeerState {
   waiting: Set<{ bytes: number; admit: () => void }>
   idleSinceMs: number
 }
+
+/** Maximum time for which bulk calls wait so that a relayed stream can become idle. */
+const DRAIN_MS = 3_000
 
 class StreamLostError extends DpsError {}
 
@@ -327,8 +332,10 @@ export class CallClient implements Part {
     if (this.#init.receivesBulk) widenReceiveWindow(stream)
     const events: EventTarget = stream
     events.addEventListener(BETTER_ROUTE_EVENT, () => {
+      if (peer.outdated === link) return
       peer.outdated = link
       if (peer.inFlight === 0) this.#closeOutdated(peer)
+      else if (this.#init.receivesBulk) this.#drain(peer)
     })
     if (this.#stopped) {
       link.abort(new DpsError('UNAVAILABLE', 'this node is stopping'))
@@ -388,6 +395,7 @@ export class CallClient implements Part {
   #fitsLimits(peer: PeerState, bytes: number): boolean {
     if (peer.inFlight === 0) return true
     return (
+      peer.draining === undefined &&
       peer.inFlight < this.#init.maxInFlightPerPeer &&
       peer.inFlightBytes + bytes <= this.#init.maxInFlightBytesPerPeer
     )
@@ -403,7 +411,17 @@ export class CallClient implements Part {
     this.#admitWaiting(peer)
   }
 
+  /** Holds new calls back for a moment, because a download would otherwise never leave its relay. */
+  #drain(peer: PeerState): void {
+    peer.draining ??= setTimeout(() => {
+      peer.draining = undefined
+      this.#admitWaiting(peer)
+    }, DRAIN_MS).unref()
+  }
+
   #closeOutdated(peer: PeerState): void {
+    clearTimeout(peer.draining)
+    peer.draining = undefined
     void peer.outdated?.close()
     peer.outdated = undefined
   }

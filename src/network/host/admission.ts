@@ -11,6 +11,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { DpsError } from '../../base/index.js'
 import { networkOf } from '../../parsing/index.js'
 import { type InterfaceAddress, isNearby } from '../addresses/interfaces.js'
+import { isRelayed } from '../addresses/multiaddrs.js'
 import { socketOf } from '../workarounds/internals.js'
 import type { InboundLimiter } from './limits.js'
 import { hangUp, isDataStream } from './reserved.js'
@@ -58,6 +59,12 @@ export interface AdmissionInit {
  * displace local handshakes.
  */
 const OUTSIDE = 'outside'
+/**
+ * The key and the limit of relayed handshakes. They can't be told apart by address, so there is space
+ * for all that the relays admit, beside the limit of the others.
+ */
+const RELAYED = 'relayed'
+const RELAYED_PENDING_MAX = 512
 
 /**
  * Enforces the host's connection limits by rejecting incoming connections and evicting existing
@@ -99,8 +106,10 @@ export class ConnectionAdmission {
         // members, reject the connection right away.
         if (isOutside && !localIpv6?.hasOtherMembers()) return true
         const host = hostOf(connection.remoteAddr)
-        if (!limiter.admit(host)) return true
-        this.#begin(connection, isOutside ? OUTSIDE : networkOf(host))
+        // The callers of a relay share its address, so only the relay can limit each of them.
+        if (isRelayed(connection.remoteAddr)) this.#begin(connection, RELAYED)
+        else if (!limiter.admit(host)) return true
+        else this.#begin(connection, isOutside ? OUTSIDE : networkOf(host))
         return false
       },
       denyInboundEncryptedConnection: (peerId, connection) => {
@@ -135,7 +144,7 @@ export class ConnectionAdmission {
    */
   #isFromOutside(connection: MultiaddrConnection): boolean {
     const { localIpv6 } = this.#parts
-    // A relayed connection has no socket. Its relay has already checked the peer.
+    // A relayed connection has no socket. It comes from a member, or from a relay that an admin chose.
     const socket = socketOf(connection)
     if (localIpv6 === undefined || socket === undefined) return false
     const remote = hostOf(connection.remoteAddr)
@@ -147,8 +156,9 @@ export class ConnectionAdmission {
   }
 
   #begin(connection: MultiaddrConnection, key: string): void {
-    if (this.#pending.size >= this.#maxPendingInbound) {
-      const most = largestGroup([...this.#pending], ([, key]) => key)
+    const rivals = [...this.#pending].filter(([, each]) => (each === RELAYED) === (key === RELAYED))
+    if (rivals.length >= (key === RELAYED ? RELAYED_PENDING_MAX : this.#maxPendingInbound)) {
+      const most = largestGroup(rivals, ([, key]) => key)
       most[0]?.[0].abort(new DpsError('RESOURCE_EXHAUSTED', 'too many concurrent handshakes'))
     }
     this.#pending.set(connection, key)
@@ -196,7 +206,7 @@ function oldestIdle(connections: readonly Connection[]): Connection | undefined 
 }
 
 /** Returns the items that share the most frequent key, in their original order. */
-function largestGroup<T>(items: readonly T[], keyOf: (item: T) => string): T[] {
+export function largestGroup<T>(items: readonly T[], keyOf: (item: T) => string): T[] {
   const groups = new Map<string, T[]>()
   for (const item of items) {
     const group = groups.get(keyOf(item))
@@ -210,6 +220,7 @@ function keyOf({ remoteAddr }: Connection): string {
   return networkOf(hostOf(remoteAddr))
 }
 
-function hostOf(addr: Multiaddr): string {
+/** Returns the IP address or host name in a multiaddr. For a relayed one, that is the relay's. */
+export function hostOf(addr: Multiaddr): string {
   return addr.getComponents().find(({ name }) => name !== 'ip6zone')?.value ?? ''
 }

@@ -27,6 +27,11 @@ export interface HostComponents {
    * @default none
    */
   members?: HostMembers
+  /**
+   * The folder with the households that this host relays for. It need not exist.
+   * @default it relays only for members
+   */
+  relayFolder?: string | undefined
   log: Log
   metrics?: Metrics
   clock?: Clock
@@ -61,7 +66,7 @@ export interface HostInit extends AdmissionInit {
   localIpv6?: boolean
   /**
    * Multiaddrs to advertise to other peers instead of those in `listen`, for example when the node
-   * is behind a forwarded port.
+   * is behind a forwarded port. Beside a public one, the private addresses are still advertised.
    */
   announce?: readonly string[]
   /**

@@ -2,30 +2,20 @@
 
 import '../workarounds/polyfill.js'
 import { identify, identifyPush } from '@libp2p/identify'
-import type {
-  ComponentLogger,
-  Connection,
-  ConnectionGater,
-  Libp2p,
-  MultiaddrConnection,
-  PrivateKey,
-  Upgrader,
-  UpgraderOptions,
-} from '@libp2p/interface'
+import type { ComponentLogger, ConnectionGater, Libp2p, PrivateKey } from '@libp2p/interface'
 import type { KadDHT } from '@libp2p/kad-dht'
 import { type Ping, ping } from '@libp2p/ping'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
-import { withPeer } from '../addresses/multiaddrs.js'
+import { withoutPeer, withPeer } from '../addresses/multiaddrs.js'
 import { acceptLegacyPeerRecords } from '../workarounds/identify.js'
 import { nodeNoise } from '../workarounds/noise.js'
 import { limitPeerStore } from '../workarounds/peer-store.js'
 import { nodeTcp } from '../workarounds/tcp.js'
 import { nodeYamux } from '../workarounds/yamux.js'
-import type { RaceComponents } from './address-race.js'
+import { type Connector, connector } from './connector.js'
 import { swarmDht } from './dht.js'
 import { type DialQueueInit, raceAddresses } from './dial-queue.js'
-import { withMembers } from './proxy.js'
 import type { Transports } from './quic.js'
 import type { HostStore } from './store.js'
 
@@ -55,23 +45,7 @@ export interface DpsServices extends Record<string, unknown> {
   ping: Ping
   identify: unknown
   identifyPush: unknown
-  /** Exposes libp2p internals that are not part of its public interface. */
-  connector: {
-    /** Upgrades any byte stream to a libp2p connection. */
-    upgrader: Upgrader
-    transportManager: RaceComponents['transportManager']
-    connectionManager: unknown
-    /** Returns all addresses that this node listens on, including its peer id. */
-    listenAddrs(): Multiaddr[]
-    /**
-     * Dials an address directly, bypassing libp2p's dial queue, which would merge it with another
-     * dial to the same peer.
-     */
-    dialAtOnce(
-      addr: Multiaddr,
-      options: { signal: AbortSignal; initiator: boolean; localPort: number | undefined },
-    ): Promise<Connection>
-  }
+  connector: Connector
 }
 export type DpsLibp2p = Libp2p<DpsServices>
 
@@ -80,8 +54,6 @@ export interface Libp2pSettings extends Transports {
   /** The DHT database. If undefined, the host acts only as a DHT client. */
   store: HostStore | undefined
   logger: ComponentLogger
-  /** Returns the public addresses that the node has discovered for itself, without its peer id. */
-  foundAddrs(): readonly string[]
   agent: string
   dialTimeoutMs: number
   addressAgeMs: number
@@ -90,8 +62,13 @@ export interface Libp2pSettings extends Transports {
   dhtAdmits(peerId: string): boolean
   gater: ConnectionGater
   lanAddrsOf: DialQueueInit['lanAddrsOf']
-  /** Selects which of the listeners' addresses are advertised to other peers. */
-  publish(bound: Multiaddr[]): Multiaddr[]
+  /**
+   * Returns the addresses to advertise to other peers, without the peer id.
+   *
+   * @param bound the addresses of the listeners
+   * @param announced those of `announce` that this host can use
+   */
+  advertise(bound: Multiaddr[], announced: string[]): string[]
 }
 
 /**
@@ -102,11 +79,10 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
   // libp2p omits public addresses until several other peers have confirmed them, which never
   // happens in a small cluster.
   const announceFilter = (confirmed: Multiaddr[]): Multiaddr[] => {
-    if (settings.announce.length > 0) return confirmed
-    const listening = settings.publish(node.services.connector.listenAddrs())
-    const found = settings.foundAddrs().map((addr) => withPeer(addr, node.peerId.toString()))
-    if (found.length === 0) return listening
-    return [...new Set([...found, ...listening.map(String)])].map((addr) => multiaddr(addr))
+    const announced = settings.announce.length > 0 ? confirmed.map(withoutPeer) : []
+    return settings
+      .advertise(node.services.connector.listenAddrs(), announced)
+      .map((addr) => multiaddr(withPeer(addr, node.peerId.toString())))
   }
   const node: DpsLibp2p = await createLibp2p<DpsServices>({
     start: false,
@@ -138,26 +114,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
       identify: identify({ maxInboundStreams: 4, maxOutboundStreams: 4 }),
       identifyPush: identifyPush({ maxInboundStreams: 4, maxOutboundStreams: 4 }),
       ping: ping({ maxInboundStreams: 8, maxOutboundStreams: 8 }),
-      connector: ({ peerId, transportManager, upgrader, connectionManager }) => ({
-        upgrader,
-        transportManager,
-        connectionManager,
-        dialAtOnce: (addr, options) => {
-          // With `initiator: false`, libp2p still runs yamux in the client role unless the socket's
-          // direction is changed too.
-          const upgradeOutbound = (socket: MultiaddrConnection, settings: UpgraderOptions) => {
-            if (!options.initiator) socket.direction = 'inbound'
-            return upgrader.upgradeOutbound(socket, settings)
-          }
-          const transport = transportManager.dialTransportForMultiaddr(addr)!
-          return transport.dial(addr, {
-            ...options,
-            upgrader: withMembers(upgrader, { upgradeOutbound }),
-          })
-        },
-        listenAddrs: () =>
-          transportManager.getAddrs().map((addr) => addr.encapsulate(`/p2p/${peerId}`)),
-      }),
+      connector,
       dht: swarmDht(settings.kadProtocol, settings.dhtAdmits, settings.store === undefined),
     },
   })

@@ -1,6 +1,6 @@
 /** Chooses which addresses a node listens on, and which of them it advertises to other peers. */
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
-import { isLoopback } from '../../parsing/index.js'
+import { isLoopback, parseIp } from '../../parsing/index.js'
 import {
   announcedIpv6,
   type InterfaceAddress,
@@ -21,8 +21,39 @@ export function listenAddrsOf({ listen, localIpv6 }: HostInit): string[] {
   return [...listen, ...(localIpv6 ? ports.map((port) => `/ip6/::/tcp/${port}`) : [])]
 }
 
+/** The addresses of a node from each source, without its peer id. */
+export interface OwnAddresses {
+  /** The addresses of the listeners, with wildcards expanded. */
+  bound: Multiaddr[]
+  /** From the settings. */
+  announced: readonly string[]
+  /** The public addresses that the node has discovered for itself. */
+  found: readonly string[]
+  /** Its addresses at its relays. */
+  relayed: readonly string[]
+}
+
 /**
- * Selects the addresses to advertise to all peers. The addresses of the listener that `localIpv6`
+ * Returns the addresses to advertise to all peers, without the peer id. Announced addresses replace
+ * those of the listeners, but if one is public, the private ones stay. Many routers don't let a
+ * machine on the local network connect to their public address.
+ */
+export function advertisedAddrs(own: OwnAddresses, init: HostInit): string[] {
+  const { announced, found, relayed } = own
+  const listening = publishedAddrs(own.bound, init).map(withoutPeer)
+  const rangeOf = (addr: string) => parseIp(addr.split('/')[2]!)?.range() ?? 'unicast'
+  const isPrivate = (addr: string) => ['private', 'uniqueLocal'].includes(rangeOf(addr))
+  const local = announced.some((addr) => rangeOf(addr) === 'unicast') ? listening : []
+  const direct =
+    announced.length > 0 ? [...announced, ...local.filter(isPrivate)] : [...found, ...listening]
+  const distinct = [...new Set(direct)]
+  // Peers keep only the first addresses.
+  if (relayed.length > 0) distinct.splice(PEER_ADDRS_MAX - relayed.length)
+  return [...distinct, ...relayed]
+}
+
+/**
+ * Selects the addresses of the listeners. Those of the listener that `localIpv6`
  * adds come last and are pruned, because an invitation can hold only a few addresses and a member
  * record at most {@link PEER_ADDRS_MAX}.
  *

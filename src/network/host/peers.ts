@@ -5,7 +5,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { type AbortOptions, type Clock, DpsError } from '../../base/index.js'
 import type { Metrics } from '../../observability/index.js'
 import { isLoopback } from '../../parsing/index.js'
-import { isPeerId, withoutPeer, withPeer } from '../addresses/multiaddrs.js'
+import { isPeerId, isRelayed, withoutPeer, withPeer } from '../addresses/multiaddrs.js'
 import { nameOfAgent } from './agent.js'
 
 export interface ConnectedPeer {
@@ -13,6 +13,8 @@ export interface ConnectedPeer {
   /** The remote address of the oldest connection, including the peer id. */
   addr: string
   direction: 'inbound' | 'outbound'
+  /** Set if `addr` may be the result of hole punching, and so can't be dialled again. */
+  isPunched?: boolean
   connections: number
   streams: number
   connectedAtMs: number
@@ -54,15 +56,17 @@ const REFERRAL_ADDRS_MAX = 4
 
 /**
  * Selects a few of a peer's addresses for use in referrals, preferring those with the IP address
- * that the peer is connected from.
+ * that the peer is connected from, and then those at its relays.
  */
 export function referralAddrs(
   listenAddrs: readonly Multiaddr[],
   connectedFrom: Multiaddr,
 ): ReferralAddrs {
   const ipOf = (addr: Multiaddr) => addr.getComponents()[0]?.value ?? ''
-  const ip = ipOf(connectedFrom)
-  const ranked = listenAddrs.toSorted((a, b) => Number(ipOf(b) === ip) - Number(ipOf(a) === ip))
+  // A relayed peer is never local, wherever its relay is.
+  const ip = isRelayed(connectedFrom) ? '' : ipOf(connectedFrom)
+  const rankOf = (addr: Multiaddr) => (isRelayed(addr) ? 1 : ipOf(addr) === ip ? 0 : 2)
+  const ranked = listenAddrs.toSorted((a, b) => rankOf(a) - rankOf(b))
   const best = (addrs: Multiaddr[]) => addrs.slice(0, REFERRAL_ADDRS_MAX).map(withoutPeer)
   const remote = best(ranked.filter((addr) => !isLoopback(ipOf(addr))))
   return { isLocal: isLoopback(ip), local: isLoopback(ip) ? best(ranked) : remote, remote }

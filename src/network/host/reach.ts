@@ -3,7 +3,6 @@ import type { Connection, PeerId, Stream } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { type AbortOptions, type Clock, Deadline, DpsError } from '../../base/index.js'
 import { peerError } from './errors.js'
-import type { DpsLibp2p } from './libp2p.js'
 import { roundTrip } from './peers.js'
 import { isQuic, noQuicError } from './quic.js'
 
@@ -15,18 +14,16 @@ export type DialAddress = PeerId | Multiaddr | Multiaddr[]
  * Connects to a peer within `options.timeoutMs`, and converts any failure to a `DpsError`.
  *
  * @param text identifies the target in error messages
- * @param options.force whether to open a new connection even if one already exists
  */
 export async function dial(
-  libp2p: DpsLibp2p,
-  target: DialAddress,
+  connect: (signal: AbortSignal) => Promise<Connection>,
   text: string,
-  options: AbortOptions & { timeoutMs: number; force?: boolean },
+  options: AbortOptions & { timeoutMs: number },
 ): Promise<Connection> {
   const deadline = new Deadline(options.timeoutMs, { signal: options.signal })
   const { signal } = deadline
   try {
-    return await libp2p.dial(target, { signal, force: options.force ?? false })
+    return await connect(signal)
   } catch (error) {
     if (isQuic(text) && (error as Error).name === 'NoValidAddressesError') throw noQuicError(text)
     throw peerError(error, `connect to ${text}`, options)

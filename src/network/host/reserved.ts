@@ -35,8 +35,12 @@ export interface ReservedConnectionsInit {
    */
   routes: {
     connect(
-      peerId: string,
-      isReserved: boolean,
+      target: {
+        peerId: string
+        isReserved?: boolean
+        addrs?: readonly string[]
+        asksMembers: boolean
+      },
       signal: AbortSignal,
       dial: (signal: AbortSignal) => Promise<Connection>,
     ): Promise<Connection>
@@ -105,7 +109,7 @@ export class ReservedConnections {
         open.length > 0
           ? this.#dialAnother(peerId, signal)
           : libp2p().dial(parsePeerId(peerId), { signal, force: false })
-      const connection = free ?? (await routes.connect(peerId, false, signal, dial))
+      const connection = free ?? (await routes.connect({ peerId, asksMembers: true }, signal, dial))
       if (this.#reserved.has(connection)) continue
       this.#shared.add(connection)
       try {
@@ -133,7 +137,8 @@ export class ReservedConnections {
     for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
       const own = this.#openOf(peerId).find((connection) => this.#reserved.has(connection))
       const dial = (signal: AbortSignal) => this.#dialAnew(peerId, addrs, signal)
-      const connection = own ?? (await this.#init.routes.connect(peerId, true, signal, dial))
+      const target = { peerId, addrs, isReserved: true, asksMembers: true }
+      const connection = own ?? (await this.#init.routes.connect(target, signal, dial))
       if (!this.claim(connection)) continue
       const cut = (reason: DpsError, stream?: Stream) => {
         stream?.abort(reason)

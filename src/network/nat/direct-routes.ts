@@ -1,5 +1,5 @@
 /**
- * Replaces each relayed connection with a direct one as soon as possible. The members at both ends
+ * Replaces each relayed connection with a direct one as soon as possible. The nodes at both ends
  * run this code until the relayed connection is closed.
  */
 import type { Connection } from '@libp2p/interface'
@@ -22,7 +22,8 @@ export interface DirectRoutesComponents {
   libp2p: DpsLibp2p
   reserved: Pick<ReservedConnections, 'has' | 'claim'>
   puncher: HolePuncher
-  members: { isMember(peerId: string): boolean }
+  /** Checks whether this node should look for a direct route to a connected peer. */
+  isDialable(peerId: string): boolean
   background: BackgroundWork
   stopping: AbortSignal
   dialTimeoutMs: number
@@ -30,8 +31,8 @@ export interface DirectRoutesComponents {
 }
 
 /**
- * Upgrades relayed connections between members to direct ones by hole punching or redialling, and
- * then closes the relayed connections.
+ * Upgrades relayed connections to direct ones by hole punching or redialling, and then
+ * closes the relayed connections.
  */
 export class DirectRoutes {
   readonly #parts: DirectRoutesComponents
@@ -44,12 +45,10 @@ export class DirectRoutes {
 
   /** Starts serving the hole punching protocol and watching for new relayed connections. */
   async serve(): Promise<void> {
-    const { libp2p, background, stopping, members } = this.#parts
+    const { libp2p, background, stopping } = this.#parts
     libp2p.addEventListener('peer:identify', ({ detail }) => this.#puncher.identified(detail))
     libp2p.addEventListener('connection:open', ({ detail }) => {
-      // Skip devices, which don't listen for connections and search for a better route themselves.
-      const isMember = members.isMember(detail.remotePeer.toString())
-      if (!detail.direct && isMember) background.run(this.#replace(detail))
+      if (!detail.direct) background.run(this.#replace(detail))
     })
     await libp2p.handle(
       PUNCH_PROTOCOL,
@@ -64,6 +63,7 @@ export class DirectRoutes {
     const life = childController(this.#parts.stopping)
     const { signal } = life
     relayed.addEventListener('close', () => life.abort(), { once: true })
+    const peerId = relayed.remotePeer.toString()
     let retryMs = RETRY_MIN_MS
     let nextAttemptMs = 0
     try {
@@ -73,7 +73,7 @@ export class DirectRoutes {
         await delay(CHECK_INTERVAL_MS, { signal })
         if (this.#hasReplacement(relayed)) {
           await this.#retire(relayed)
-        } else if (performance.now() >= nextAttemptMs) {
+        } else if (performance.now() >= nextAttemptMs && this.#parts.isDialable(peerId)) {
           await this.#attempt(relayed, signal)
           nextAttemptMs = performance.now() + retryMs
           retryMs = Math.min(2 * retryMs, RETRY_MAX_MS)
@@ -88,15 +88,15 @@ export class DirectRoutes {
 
   async #attempt(relayed: Connection, signal: AbortSignal): Promise<void> {
     const { libp2p, dialTimeoutMs: timeoutMs } = this.#parts
-    // The protocol specifies that the member with the inbound connection initiates.
+    // The protocol specifies that the peer with the inbound connection initiates.
     if (relayed.direction === 'inbound') {
       if (await this.#adopt(relayed, this.#puncher.begin(relayed, signal))) return
     }
     // Try a normal dial, because the peer may have been only briefly slow or offline, or may have a
     // new address.
     const { remotePeer } = relayed
-    const options = { signal, timeoutMs, force: true }
-    await this.#adopt(relayed, dial(libp2p, remotePeer, remotePeer.toString(), options))
+    const connect = (signal: AbortSignal) => libp2p.dial(remotePeer, { signal, force: true })
+    await this.#adopt(relayed, dial(connect, remotePeer.toString(), { signal, timeoutMs }))
   }
 
   /**
@@ -111,10 +111,10 @@ export class DirectRoutes {
     try {
       const direct = await connecting
       if (!existing.direct && reserved.has(existing)) reserved.claim(direct)
-      log.debug({ peer }, 'connected directly to a member')
+      log.debug({ peer }, 'connected directly to a peer')
       return true
     } catch (err) {
-      log.debug({ peer, err }, 'could not connect directly to a member')
+      log.debug({ peer, err }, 'could not connect directly to a peer')
       return false
     }
   }

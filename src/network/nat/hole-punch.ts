@@ -1,6 +1,6 @@
 /**
- * TCP hole punching, in which two members behind NAT routers dial each other simultaneously. Each
- * router treats the other member's first packet as a response and lets it in. The members agree on
+ * TCP hole punching, in which two peers behind NAT routers dial each other simultaneously. Each
+ * router treats the other peer's first packet as a response and lets it in. The peers agree on
  * the timing and ports over an existing connection, using libp2p's DCUtR protocol.
  *
  * Node.js 20 can't dial from a port that it is listening on. Each attempt therefore uses a new
@@ -13,7 +13,8 @@ import type { Connection, IdentifyResult, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { Deadline, DpsError, delay, toDpsError } from '../../base/index.js'
-import type { DpsLibp2p } from '../host/libp2p.js'
+import { relayIn } from '../../parsing/index.js'
+import type { Connector } from '../host/connector.js'
 import { decodePunch, encodePunch, MESSAGE_LIMIT, PUNCH_TYPE } from './codec.js'
 import { publicIpOf, tcpPortOf } from './ip.js'
 
@@ -32,16 +33,27 @@ export function isDialled(connection: Connection): boolean {
   return connection.direct && connection.direction === 'outbound' && !punched.has(connection)
 }
 
-/** Establishes direct connections between cluster members that are both behind NAT routers. */
+/** Checks whether the connection was made by hole punching, so that its ports are temporary. */
+export function isPunched(connection: Connection): boolean {
+  return punched.has(connection)
+}
+
+export interface HolePuncherComponents {
+  connections(): Connection[]
+  connector(): Pick<Connector, 'dialAtOnce'>
+  isMember(peerId: string): boolean
+  /** Checks whether the peer of a connection may ask for an attempt, and so learn our address. */
+  mayAsk(existing: Connection): boolean
+}
+
+/** Establishes direct connections between peers that are both behind NAT routers. */
 export class HolePuncher {
-  readonly #libp2p: () => DpsLibp2p
-  readonly #isMember: (peerId: string) => boolean
+  readonly #parts: HolePuncherComponents
   /** This node's public IP address, as observed by the peer of each connection. */
   readonly #seenAs = new WeakMap<Connection, string>()
 
-  constructor(libp2p: () => DpsLibp2p, isMember: (peerId: string) => boolean) {
-    this.#libp2p = libp2p
-    this.#isMember = isMember
+  constructor(parts: HolePuncherComponents) {
+    this.#parts = parts
   }
 
   /**
@@ -55,8 +67,8 @@ export class HolePuncher {
 
   /** Returns an open hole-punched connection to the peer, if there is one. */
   punchedTo(peerId: string): Connection | undefined {
-    return this.#libp2p()
-      .getConnections()
+    return this.#parts
+      .connections()
       .findLast(
         (each) =>
           punched.has(each) && each.status === 'open' && each.remotePeer.toString() === peerId,
@@ -68,7 +80,7 @@ export class HolePuncher {
    * connection.
    */
   async begin(existing: Connection, stop: AbortSignal): Promise<Connection> {
-    const own = await this.#newAddress()
+    const own = await this.#newAddress(existing)
     const stream = await existing.newStream(PUNCH_PROTOCOL, { signal: stop })
     return this.#attempt(stream, stop, async (signal) => {
       const messages = lpStream(stream, MESSAGE_LIMIT)
@@ -89,12 +101,11 @@ export class HolePuncher {
    */
   answer(stream: Stream, existing: Connection, stop: AbortSignal): Promise<Connection> {
     return this.#attempt(stream, stop, async (signal) => {
-      if (!this.#isMember(existing.remotePeer.toString())) {
-        throw new DpsError('PERMISSION_DENIED', 'only cluster members may request hole punching')
-      }
+      if (!this.#parts.mayAsk(existing))
+        throw new DpsError('PERMISSION_DENIED', 'this peer may not request hole punching')
       const messages = lpStream(stream, MESSAGE_LIMIT)
       const addrs = decodePunch(PUNCH_TYPE.connect, await messages.read({ signal }))
-      const own = await this.#newAddress()
+      const own = await this.#newAddress(existing)
       await messages.write(encodePunch(PUNCH_TYPE.connect, [own]), { signal })
       decodePunch(PUNCH_TYPE.sync, await messages.read({ signal }))
       return this.#dial(existing, own, addrs, { signal, initiator: true })
@@ -124,7 +135,7 @@ export class HolePuncher {
   /**
    * Dials the peer's public address from the local port that was announced to it.
    *
-   * @param options.initiator whether this side acts as the client. Both members dial, so one of
+   * @param options.initiator whether this side acts as the client. Both peers dial, so one of
    *   them must act as the server in the handshake
    */
   async #dial(
@@ -138,7 +149,7 @@ export class HolePuncher {
     const target = multiaddr(
       `/ip4/${publicIpOf(addr)}/tcp/${tcpPortOf(addr)}/p2p/${existing.remotePeer}`,
     )
-    const connection = await this.#libp2p().services.connector.dialAtOnce(target, {
+    const connection = await this.#parts.connector().dialAtOnce(target, {
       ...options,
       localPort: tcpPortOf(own),
     })
@@ -146,16 +157,22 @@ export class HolePuncher {
     return connection
   }
 
-  /** Returns a multiaddr made of this node's public IP address and a free local port. */
-  async #newAddress(): Promise<Multiaddr> {
-    const ip = this.#libp2p()
-      .getConnections()
-      .filter(({ remotePeer }) => this.#isMember(remotePeer.toString()))
+  /**
+   * Returns a multiaddr made of a free local port and this node's public IP address, as a member or
+   * the relay of `existing` has seen it.
+   */
+  async #newAddress(existing: Connection): Promise<Multiaddr> {
+    const { connections, isMember } = this.#parts
+    const relayId = relayIn(existing.remoteAddr.toString())?.peerId
+    const ip = connections()
+      .filter(({ remotePeer }) => `${remotePeer}` === relayId || isMember(`${remotePeer}`))
       .map((connection) => this.#seenAs.get(connection))
       .find((seen) => seen !== undefined)
-    if (ip === undefined) {
-      throw new DpsError('UNAVAILABLE', 'no cluster member has seen a public address for this node')
-    }
+    if (ip === undefined)
+      throw new DpsError(
+        'UNAVAILABLE',
+        'no member or relay has seen a public address for this node',
+      )
     return multiaddr(`/ip4/${ip}/tcp/${await freePort()}`)
   }
 }

@@ -1,22 +1,44 @@
-import type { Stream } from '@libp2p/interface'
+/** Forwards the bytes of a relayed connection. */
+import type { Connection, Stream } from '@libp2p/interface'
 import { DpsError } from '../../base/index.js'
 
 /** Maximum number of bytes buffered for a slow receiver before the sender is paused. */
 const WAITING_BYTES_MAX = 256 * 1024
+/** Number of bytes that pass between two calls of `throttle`, so that short messages rarely wait. */
+const THROTTLE_BYTES = 64 * 1024
 
-/**
- * Forwards data between two streams in both directions until one of them ends.
- *
- * @param isAllowed called for each message. If it returns false, both streams are aborted
- */
-export function joinStreams(a: Stream, b: Stream, isAllowed: () => boolean): void {
-  forward(a, b, isAllowed)
-  forward(b, a, isAllowed)
+/** The conditions under which data is forwarded. */
+export interface ForwardingRules {
+  /** Called for each message. If it returns false, both streams are aborted. */
+  isAllowed(): boolean
+  /** Is told about forwarded bytes. Their sender is paused until the result settles. */
+  throttle?(bytes: number): Promise<void>
 }
 
-function forward(from: Stream, to: Stream, isAllowed: () => boolean): void {
+/** A relayed connection that the relay has admitted. */
+export interface Circuit extends ForwardingRules {
+  /** The relay's connection to the target. */
+  next: Connection
+  /** Called with the stream to the target, once that is open. */
+  onOpen?(onward: Stream): void
+}
+
+/** Forwards data between two streams in both directions until one of them ends. */
+export function joinStreams(a: Stream, b: Stream, rules: ForwardingRules): void {
+  forward(a, b, rules)
+  forward(b, a, rules)
+}
+
+function forward(from: Stream, to: Stream, { isAllowed, throttle }: ForwardingRules): void {
+  let uncountedBytes = 0
+  let isThrottled = false
+  const mustWait = () => isThrottled || to.writeBufferLength >= WAITING_BYTES_MAX
   const resume = () => {
-    if (from.readStatus === 'paused' && to.writeBufferLength < WAITING_BYTES_MAX) from.resume()
+    if (from.readStatus === 'paused' && !mustWait()) from.resume()
+  }
+  const endThrottling = () => {
+    isThrottled = false
+    resume()
   }
   // Resume in a microtask, because a stream dispatches these events inside its send loop, which
   // ignores data sent from there.
@@ -27,8 +49,14 @@ function forward(from: Stream, to: Stream, isAllowed: () => boolean): void {
     if (to.writeStatus !== 'writable') return
     if (!isAllowed())
       return to.abort(new DpsError('PERMISSION_DENIED', 'the peer is no longer a cluster member'))
+    uncountedBytes += data.byteLength
     to.send(data)
-    if (to.writeBufferLength >= WAITING_BYTES_MAX && from.readStatus === 'readable') from.pause()
+    if (throttle && uncountedBytes >= THROTTLE_BYTES && !isThrottled) {
+      isThrottled = true
+      throttle(uncountedBytes).then(endThrottling, endThrottling)
+      uncountedBytes = 0
+    }
+    if (mustWait() && from.readStatus === 'readable') from.pause()
   })
   // Unlike `remoteCloseWrite`, this event fires only after the data buffered in a paused stream has
   // been delivered.

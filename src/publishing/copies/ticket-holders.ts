@@ -3,6 +3,7 @@ import type { CID } from 'multiformats/cid'
 import { formatCid } from '../../content/index.js'
 import type { CopyResult, HolderOfRoot } from '../../ingest/index.js'
 import type { Host } from '../../network/index.js'
+import { relayIn } from '../../parsing/index.js'
 
 const TICKET_HOLDERS_MAX = 3
 
@@ -27,7 +28,8 @@ export function addrsForTicket(peerId: string, host: AddressSource): string[] {
   const isIt = (peer: { peerId: string }) => peer.peerId === peerId
   const peer = host.peers().find(isIt)
   // The remote port of an inbound connection is not one that the peer listens on.
-  const dialled = peer?.direction === 'outbound' ? [peer.addr.replace(`/p2p/${peerId}`, '')] : []
+  const isDialled = peer?.direction === 'outbound' && !peer.isPunched && !relayIn(peer.addr)
+  const dialled = isDialled ? [peer.addr.replace(`/p2p/${peerId}`, '')] : []
   const others = [...host.addrsFor(peerId, host.peerId), ...(host.known().find(isIt)?.addrs ?? [])]
   return [...new Set([...dialled, ...others])]
 }

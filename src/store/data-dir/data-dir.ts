@@ -71,6 +71,8 @@ export interface DataDirPaths {
   mounts: string
   /** Folder with this node's audit log. */
   audit: string
+  /** Folder with the relays that this machine uses, and the households that it relays for. */
+  relay: string
   /** Empty file that exists until the node has first listened, and allows it to pick free ports. */
   firstStart: string
   /** File with the log of a node that was started with `--background`. */
@@ -132,6 +134,7 @@ export class DataDir {
       vaults: join(root, 'vaults'),
       mounts: join(root, 'mounts'),
       audit: join(root, 'audit'),
+      relay: join(root, 'relay'),
       firstStart: join(root, 'first-start'),
       log: join(root, 'background.log'),
     }
@@ -294,6 +297,9 @@ export class DataDir {
           await rm(join(paths.root, found), { recursive: true, force: true })
         }
       }
+      // The drive's relays go with it, but not the households that rely on this machine.
+      for (const file of ['drive.json.copy', 'drive.json'])
+        await rm(join(paths.relay, file), { force: true })
       if (!identity) return
       for (const file of [paths.firstStart, `${paths.identity}.copy`, paths.identity])
         await rm(file, { force: true })
@@ -305,11 +311,11 @@ export class DataDir {
 
 /**
  * Matches the names that a folder may contain and still be initialised as a data directory: a
- * prepared `config.toml` or identity, the sync configuration, leftovers from an interrupted first
+ * prepared `config.toml` or identity, the sync configuration, relays, leftovers from an interrupted first
  * start, and `lost+found` on a freshly formatted disk.
  */
 const EXPECTED =
-  /^(background\.log|config\.toml|first-start|identity\.key|lock|sync|version\.json|lost\+found)(\.|$)/
+  /^(background\.log|config\.toml|first-start|identity\.key|lock|relay|sync|version\.json|lost\+found)(\.|$)/
 
 type PoolOptions = Pick<PoolGuardInit, 'acceptsLoss' | 'isDevice'>
 

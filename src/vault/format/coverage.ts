@@ -18,6 +18,7 @@ export const NOT_IN_A_VAULT = {
   historyProtection: 'the history lock and the history key',
   members: 'members, invitations, node settings and the certificate authority',
   alerts: 'the email and webhook settings for alerts',
+  relays: 'relays',
   otherVaults: 'other vaults',
 } as const
 
@@ -80,6 +81,7 @@ export const COVERAGE: Record<Exclude<keyof typeof PREFIX, 'meta'> | `m/${string
   invitations: ['members'],
   'm/ca': ['members'],
   'm/alerts': ['alerts'],
+  'm/relays': ['relays'],
 
   grants: ['derived'],
   sessions: ['derived'],

@@ -1,0 +1,167 @@
+/**
+ * The commands with which a household uses relays: `relay add`, `relay ls` and `relay rm`. A drive
+ * keeps its relays in the replicated state. A machine without one keeps its own, for its temporary
+ * publishers.
+ */
+import { existsSync } from 'node:fs'
+import { DpsError } from '../../base/index.js'
+import { type ApiClient, hasDataDir } from '../../client/index.js'
+import type { RelayGrant, RelayStatus } from '../../network/index.js'
+import { relayName } from '../../parsing/index.js'
+import type { CliCommand, CommandContext } from '../api/context.js'
+import { EXIT_PARTIAL } from '../output/errors.js'
+import { count, humanBytes, localTime, shown } from '../output/format.js'
+import { relayJson, relayState } from '../output/relays.js'
+import { firstLine, isConfirmed } from '../questions.js'
+import { relayFolderOf, savedRelays } from './folder.js'
+
+/** Maximum number of publications that are listed before the question. */
+const LISTED_MAX = 20
+
+const hasDrive = (context: CommandContext) =>
+  context.remote !== undefined || (!context.isDevice && hasDataDir(context.settings.dataDir))
+
+/** Runs `relay add`: checks a code, says what becomes reachable, asks, and redeems the code. */
+export const relayAdd: CliCommand = async (context, [given], options) => {
+  const code = given === '-' ? await firstLine(context) : String(given)
+  const confirm = async (lines: readonly string[]) => {
+    for (const line of lines) context.noteAsIs(line)
+    if (options.yes === true || (await isConfirmed(context, 'continue?'))) return
+    throw new DpsError('FAILED_PRECONDITION', 'the relay was not added', {
+      hint: 'nothing was changed, and the code is still valid; continue with: --yes',
+    })
+  }
+  const add = hasDrive(context) ? addToDrive : addToMachine
+  const { name, peerId, isConnected, problem } = await add(context, code, confirm)
+  if (context.json) context.value({ event: 'added', name, peerId, connected: isConnected })
+  else if (!isConnected) context.line(`added ${name}`)
+  else if (hasDrive(context)) {
+    context.line(`the drive can now be reached through ${name}`)
+    context.noteAsIs(
+      'note: paired devices learn of it when they next connect. Earlier tickets and codes do not include it',
+    )
+  } else context.line(`what you publish from this machine can now be fetched through ${name}`)
+  if (isConnected) return 0
+  context.noteAsIs(`warning: ${problem}`)
+  return EXIT_PARTIAL
+}
+
+type Confirm = (lines: readonly string[]) => Promise<void>
+
+async function addToDrive(context: CommandContext, code: string, confirm: Confirm) {
+  const { signal } = context
+  const { client } = await context.running()
+  const { relay } = await client.cluster.addRelay({ code, dryRun: true }, { signal })
+  await confirm([
+    `Through ${shown(relay!.name)}, anyone on the internet can connect to the drive's machines, and learn their public address. Neither they nor the relay can read your private files.`,
+    ...(await exposureOf(context, client)),
+  ])
+  return (await client.cluster.addRelay({ code }, { signal })).relay!
+}
+
+/** Describes what strangers can fetch once they can connect. */
+async function exposureOf({ signal }: CommandContext, client: ApiClient): Promise<string[]> {
+  const { publicPaths, mode } = await client.node.status({}, { signal })
+  const { members, peerId } = await client.cluster.clusterStatus({}, { signal })
+  const items = (publicPaths?.paths ?? []).map((path) => `${path} (public)`)
+  if (publicPaths?.hasMore) items.push('more public paths than can be listed')
+  if (publicPaths?.hasRemoved) items.push('public files in the trash')
+  let pins = 0
+  for await (const { name, cid } of client.content.pinList({}, { signal }))
+    if (++pins <= LISTED_MAX) items.push(`${name || cid} (published or pinned)`)
+  if (pins > LISTED_MAX) items.push(`${count(pins - LISTED_MAX, 'more pin')}; see: pin ls`)
+  const others = members.filter((each) => each.peerId !== peerId && each.machine === '')
+  for (const { name } of others) items.push(`whatever is published or pinned on ${name}`)
+  const isClosed = mode === 'cluster_only'
+  return [
+    items.length === 0
+      ? 'Nothing is published or public now. What you publish later can be fetched by anyone who has its ticket or CID.'
+      : 'Anyone who has the ticket or CID can fetch these, and whatever you publish later:',
+    ...items.map((item) => `  ${item}`),
+    ...(isClosed ? ['This machine serves none of them while its mode is cluster_only.'] : []),
+  ]
+}
+
+async function addToMachine(context: CommandContext, text: string, confirm: Confirm) {
+  const [network, { decodeRelayCode, RELAYS_MAX }, { silentLog: log }] = await Promise.all([
+    import('../../network/index.js'),
+    import('../../metadata/index.js'),
+    import('../../observability/index.js'),
+  ])
+  const code = decodeRelayCode(text)
+  const file = new network.GrantFile(relayFolderOf(context), 'own')
+  const before = await file.read()
+  const others = before.filter(({ peerId }) => peerId !== code.peerId)
+  if (others.length >= RELAYS_MAX)
+    throw new DpsError('RESOURCE_EXHAUSTED', `a machine can have at most ${RELAYS_MAX} relays`)
+  const init = { listen: [], membersOnly: true, version: context.settings.version }
+  const host = new network.Host({ identity: await network.newIdentity(), log }, init)
+  await host.start()
+  context.onClose(() => host.stop())
+  await host.relays.check(code, context)
+  await confirm([
+    `This machine hosts no drive, so ${relayName(code)} is used only for what it publishes. Anyone on the internet who has a ticket can then fetch that.`,
+  ])
+  const save = async (grant: RelayGrant | undefined) => {
+    await file.write(grant ? [...others, grant] : others)
+    await host.relays.use(grant ? [grant] : [])
+  }
+  const previous = before.find(({ peerId }) => peerId === code.peerId)
+  return await host.relays.redeem(code, save, previous)
+}
+
+/**
+ * Runs `relay ls`: lists the relays in use, and the households that this machine relays for. Exits
+ * with code 3 if the node is not connected to one of the drive's relays.
+ */
+export const relayList: CliCommand = async (context) => {
+  const ofDrive = hasDrive(context) ? await driveRelays(context) : []
+  const isLocal = context.remote === undefined && existsSync(relayFolderOf(context))
+  const own = isLocal ? await savedRelays(context, 'own') : []
+  const network = isLocal ? await import('../../network/index.js') : undefined
+  const households = network ? await new network.HouseholdStore(relayFolderOf(context)).list() : []
+  if (context.json) {
+    for (const relay of ofDrive) context.value({ kind: 'relay', ...relayJson(relay) })
+    for (const relay of own)
+      context.value({ kind: 'publishing-relay', name: relayName(relay), peerId: relay.peerId })
+    for (const { id: _, ...each } of households) context.value({ kind: 'household', ...each })
+  } else {
+    const rows = [
+      ...ofDrive.map((relay) => ['relay', shown(relay.name), relayState(relay)]),
+      ...own.map((relay) => ['relay', relayName(relay), 'only for temporary publishers']),
+      ...households.map(({ name, state, bytesPerSecond, expiresAtMs }) => {
+        const until = state === 'invited' ? ` until ${localTime(expiresAtMs)}` : ''
+        const limit = bytesPerSecond === 0 ? 'no limit' : `up to ${humanBytes(bytesPerSecond)}/s`
+        return ['household', shown(name), `${state}${until}, ${limit}`]
+      }),
+    ]
+    context.table(rows, 2)
+    if (rows.length === 0) context.note('there are no relays; see: dps-node relay --help')
+  }
+  return ofDrive.every(({ isConnected }) => isConnected) ? 0 : EXIT_PARTIAL
+}
+
+async function driveRelays(context: CommandContext): Promise<readonly RelayStatus[]> {
+  const { client } = await context.node()
+  return (await client.node.status({}, { signal: context.signal })).relays
+}
+
+/** Runs `relay rm`: removes a relay from this machine's own list, or else from the drive. */
+export const relayRemove: CliCommand = async (context, [argument]) => {
+  const given = String(argument)
+  const own = context.remote === undefined ? await savedRelays(context, 'own') : []
+  const found = own.find((each) => given === each.peerId || given === relayName(each))
+  if (found !== undefined) {
+    const { GrantFile } = await import('../../network/index.js')
+    await new GrantFile(relayFolderOf(context), 'own').write(own.filter((each) => each !== found))
+  } else if (hasDrive(context)) {
+    const { client } = await context.running()
+    await client.cluster.removeRelay({ relay: given }, { signal: context.signal })
+  } else {
+    throw new DpsError('NOT_FOUND', `this machine has no relay named ${shown(given)}`, {
+      hint: 'list the relays with: dps-node relay ls',
+    })
+  }
+  if (context.json) context.value({ event: 'removed', name: given })
+  else context.line(`${shown(given)} is no longer used`)
+}

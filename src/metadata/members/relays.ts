@@ -1,0 +1,33 @@
+/** The replicated record of the relays through which the members can be reached. */
+
+import { DpsError } from '../../base/index.js'
+import * as wire from '../../wire/state/messages.js'
+import type { RelayRecord } from '../../wire/state/types.js'
+import { defineCommand, type Getter, keyOf, PREFIX, recordCodec } from '../state-machine/index.js'
+
+export const RELAYS_KEY = keyOf(PREFIX.meta, 'relays')
+const RELAYS = recordCodec('the relays', wire.RelaysRecord)
+/** Maximum number of relays. Each one makes every ticket and code longer. */
+export const RELAYS_MAX = 4
+
+/** Returns the drive's relays, in the order in which they were added. */
+export function readRelays(state: Getter): readonly RelayRecord[] {
+  return state.get(RELAYS_KEY)?.record(RELAYS).relays ?? []
+}
+
+export const setRelay = defineCommand({
+  type: 'setRelay',
+  tag: 251,
+  request: wire.SetRelay,
+  audit: ({ peerId, relay }) => ({
+    subject: relay ? `${peerId} at ${relay.addr}` : `${peerId} off`,
+  }),
+  apply: ({ view }, { peerId, relay }) => {
+    const others = readRelays(view).filter((each) => each.peerId !== peerId)
+    const relays = relay ? [...others, { ...relay, peerId }] : others
+    if (relays.length > RELAYS_MAX)
+      throw new DpsError('RESOURCE_EXHAUSTED', `a drive can have at most ${RELAYS_MAX} relays`)
+    view.putRecord(RELAYS_KEY, { relays }, RELAYS)
+    return {}
+  },
+})
