@@ -60,6 +60,8 @@ interface FarJob {
   /** The name of each step, and its least share of the line or its most round trips. */
   musts: Record<string, number>
   transfer: Transfer
+  /** Set if the baseline doesn't have the feature. */
+  isNew?: boolean
   peers?: { rsync?: Transfer; syncthing?: Transfer }
 }
 
@@ -74,6 +76,12 @@ const JOBS: Record<string, FarJob> = {
     files: 'large',
     musts: { 'a new spare, with a file of 100 MB': 0.7 },
     transfer: addSpare,
+  },
+  relay: {
+    files: 'large',
+    musts: { 'sync of 100 MB through a relay': 0.7 },
+    transfer: syncThroughRelay,
+    isNew: true,
   },
   ticket: {
     files: 'small',
@@ -135,11 +143,11 @@ class Trial {
     return child
   }
 
-  async startNode(side: Side) {
+  async startNode(side: Side, listen = '/ip4/0.0.0.0/tcp/4101') {
     const node = await startNode({
       ...{ program: [this.#program], prefix: this.line.prefix(side) },
       ...{ dataDir: path.join(this.root, side), api: `127.0.0.1:${API_PORT}` },
-      listen: '/ip4/0.0.0.0/tcp/4101',
+      listen,
     })
     this.#stops.push(node.stop)
     return node
@@ -204,6 +212,22 @@ async function addSpare(trial: Trial): Promise<number[]> {
   })
   await home.kill()
   await trial.verifyDrive('away', '--stale')
+  return [took]
+}
+
+/** The relay is beside the node, which listens only on loopback. */
+async function syncThroughRelay(trial: Trial): Promise<number[]> {
+  const onRelay = ['--json', '--data-dir', path.join(trial.root, 'relay')]
+  await once(trial.serve('relay', 'serve', ...onRelay).stdout!, 'data')
+  const invited = await trial.run('home', ['relay', 'invite', ...onRelay])
+  await trial.startNode('home', '/ip4/127.0.0.1/tcp/0')
+  await trial.dps('home', 'relay', 'add', JSON.parse(invited).code, '--yes')
+  const { code } = JSON.parse(await trial.dps('home', 'device', 'invite', '--json'))
+  await trial.dps('away', 'device', 'join', code)
+  await trial.dps('away', 'sync', 'add', trial.source, '/files')
+  const took = await seconds(() => trial.dps('away', 'sync', 'run'))
+  await trial.dps('home', 'get', '/files', '-o', trial.copy)
+  await execute('cmp', [path.join(trial.source, '0'), path.join(trial.copy, '0')])
   return [took]
 }
 
@@ -318,7 +342,8 @@ export async function run(): Promise<void> {
     note(`round ${n}`)
     for (const job of jobs) {
       for (const [name, program] of programs)
-        await measure(job, name, program, job.transfer).catch(onFailure)
+        if (name !== BASELINE || !job.isNew)
+          await measure(job, name, program, job.transfer).catch(onFailure)
       for (const peer of peers) {
         const transfer = job.peers?.[peer]
         if (transfer) await measure(job, peer, peer, transfer).catch(onFailure)
