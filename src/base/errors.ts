@@ -64,6 +64,11 @@ const ERROR_REASONS = {
    */
   PINS_NOT_MOVED: 'local',
   /**
+   * Joining would replace the node's own drive, and lose the users, links or other things that the
+   * message lists. Nothing was changed. Retry with `force` to give them up.
+   */
+  REPLACES_DRIVE: 'local',
+  /**
    * Stored data or a peer uses a different format version than this program. The data is not
    * damaged, and nothing was changed.
    */

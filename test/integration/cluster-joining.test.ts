@@ -69,3 +69,37 @@ test("joining: a stranger can't take a member's name", async () => {
   })
   expect(JSON.parse(named)).toMatchObject({ peerId: b.peerId })
 })
+
+test('joining: a node lists what its own drive would lose, and joins only with --force', async () => {
+  const [a, b] = await Promise.all([spawnNode(), spawnNode()])
+  await b.ok(['put', '-', '/mine'], { input: 'of b' })
+  await b.ok(['put', '-', '/old'], { input: 'old' })
+  await b.ok(['rm', '/old'])
+  await b.ok(['user', 'add', 'anna'])
+  await b.ok(['share', '/mine'])
+  const command = ['cluster', 'join', (await a.ok(['cluster', 'invite'])).stdout.trim()]
+  expect((await b.run(command)).stderr).toContain('loses its users, links, devices')
+
+  command.push('--import-under', '/from-b')
+  const losses = '1 user (anna); 1 share link; the trash and all earlier versions of files'
+  const refused = await b.run(command)
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining(losses) })
+  expect(refused.stderr).toContain('cluster invite')
+  expect((await b.ok(['user', 'ls'])).stdout).toContain('anna')
+
+  // The refusals have not used up the invitation.
+  expect((await b.ok([...command, '--force'])).stderr).toContain(losses)
+  expect((await a.ok(['cat', '/from-b/mine'])).stdout).toBe('of b')
+})
+
+test('joining: a drive without files is not replaced silently either', async () => {
+  const [a, b] = await Promise.all([spawnNode(), spawnNode()])
+  await b.ok(['put', '-', '/old'], { input: 'old' })
+  await b.ok(['rm', '/old'])
+  const refused = await b.run([
+    'cluster',
+    'join',
+    (await a.ok(['cluster', 'invite'])).stdout.trim(),
+  ])
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('and: the trash') })
+})

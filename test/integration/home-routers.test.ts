@@ -140,3 +140,30 @@ test.skipIf(!hasUpnp)('two nodes in one home get different ports, even with UPnP
   const second = await spawnNode({ prefix, listen: '/ip4/192.168.1.11/tcp/4101', flags: cloud })
   await statusWith(second, `forwards /ip4/${address}/tcp/4102`)
 })
+
+test.skipIf(!hasHomes).each(['hybrid', 'cluster_only'])(
+  'a rented server joins a drive behind a router by following the hint, in the mode %s',
+  async (mode) => {
+    const internet = new Internet(cleanUp)
+    const [s, h] = [internet.server('s'), internet.home('h')]
+    const start = ({ prefix }: typeof s) => spawnNode({ prefix, listen, flags: ['--mode', mode] })
+    const [server, home] = await Promise.all([start(s), start(h)])
+    await home.ok(['put', '-', '/photo'], { input: 'photo' })
+    await home.ok(['user', 'add', 'anna'])
+    const token = await invite(home)
+
+    const { stderr } = await server.run(['cluster', 'join', token])
+    const addr = `/ip4/${s.address}/tcp/4101/p2p/${server.peerId}`
+    expect(stderr).toContain(` swarm connect ${addr};`)
+    await home.ok(['swarm', 'connect', addr])
+    await server.ok(['cluster', 'join', token])
+    expect((await server.ok(['user', 'ls'])).stdout).toContain('anna')
+
+    // Only the machine at home can restore the connection.
+    await server.kill()
+    await home.ok(['put', '-', '/later'], { input: 'later' })
+    await server.start()
+    const read = async () => (await server.ok(['cat', '/later'])).stdout === 'later'
+    await eventually('the new file on the server', read, PATIENT)
+  },
+)

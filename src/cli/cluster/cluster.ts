@@ -18,7 +18,7 @@
  */
 
 import type { ClusterStatusResponse, MemberOutcome } from '../../api-protocol/index.js'
-import { DpsError, shellWord } from '../../base/index.js'
+import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
@@ -199,7 +199,15 @@ export const clusterJoin: CliCommand = async (context, [argument], options) => {
   const kind = given ?? (isPartTime ? 'part-time' : '')
   const prefersSpare = given === undefined && isPartTime === undefined
   const request = { token, importUnder, kind, capacityBytes, prefersSpare } as const
-  const answer = await client.cluster.join(request, longCall(context))
+  const join = (force: boolean) => client.cluster.join({ ...request, force }, longCall(context))
+  // Even with --force, the first call is made without it, so that the losses are listed.
+  const answer = await join(false).catch(async (error) => {
+    const { reason, message: warning, hint = '' } = toDpsError(error)
+    const force = options.force === true
+    if (reason !== 'REPLACES_DRIVE' || (argument === '-' && !force)) throw error
+    await confirmLoss(context, { warning, force, hint })
+    return await join(true)
+  })
   await setJournalsAside(context)
   const { clusterId, caughtUp, imported, keptAside, usableBytes } = answer
   if (context.json) {

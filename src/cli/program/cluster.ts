@@ -68,10 +68,15 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
     'cluster join dpsjoin1…',
   )
   act(
-    nodeKindOptions(join).option(
-      '--import-under <path>',
-      "import this machine's files into the given folder of the drive, without the trash and earlier versions",
-    ),
+    nodeKindOptions(join)
+      .option(
+        '--import-under <path>',
+        "import this machine's files into the given folder of the drive, without the trash and earlier versions",
+      )
+      .option(
+        '--force',
+        "join even if the users, links and devices of this machine's own drive are lost",
+      ),
     async () => (await clusters()).clusterJoin,
   )
   act(

@@ -96,13 +96,14 @@ export function clusterService(
     },
     join: {
       verb: 'manage',
-      async run({ token, importUnder, kind, capacityBytes, prefersSpare }, call) {
+      async run({ token, importUnder, kind, capacityBytes, prefersSpare, force }, call) {
         const { options } = outliving(call)
         const outcome = await cluster.join(token, {
           ...options,
           kind: kind || 'full-time',
           capacityBytes,
           prefersSpare,
+          force,
           ...(importUnder !== '' && { importUnder }),
         })
         let { imported } = outcome

@@ -130,7 +130,7 @@ export class MemberServer {
         'FAILED_PRECONDITION',
         'the joining node has its own files or other members, which it would lose by joining',
         {
-          hint: 'if the joining node has other members or protected disks, invite the other machine from there instead, or first run `dps-node cluster leave` or `dps-node disk retire DIR`. Otherwise, import its current files (without the trash and earlier versions) with: --import-under /imported',
+          hint: 'to keep the drive of the joining node, invite the other machine from there instead. Joining replaces that drive, and loses its users, links, devices, tokens, S3 keys, settings, history, trash and earlier versions. If it has other members or protected disks, first run `dps-node cluster leave` or `dps-node disk retire DIR`. To join anyway, import its current files with: --import-under /imported',
         },
       )
     }

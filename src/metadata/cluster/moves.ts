@@ -11,7 +11,8 @@
  * unrelated cluster only if it imports them. The check is repeated once the replica is closed, since
  * files can arrive while the request is in flight. Any other state that a node gives up is marked for
  * review (see `kept-states.ts`), so a node can always join another branch of its own drive. Leaving
- * requires `force` if this node has the only copy of any file.
+ * requires `force` if this node has the only copy of any file, and so does joining an unrelated
+ * cluster if this node has users, links or anything else that can't be imported.
  *
  * Moves are designed to be repeated after an interruption. A join can be retried with the same
  * token, and a pending import is recorded in the membership, so that the upkeep tasks resume it
@@ -51,6 +52,7 @@ import { namesOfPath } from '../namespace/index.js'
 import { programLevel } from '../state-machine/index.js'
 import { listVaults } from '../vaults/index.js'
 import { importFormerFiles } from './former-files.js'
+import { joinLosses, replacesDrive } from './join-losses.js'
 import { markUnreviewed } from './kept-states.js'
 import { checkMajorityWithout } from './majority.js'
 import { foundingOf } from './member-dir.js'
@@ -61,6 +63,7 @@ import { rebuildCluster } from './rebuild-move.js'
 import { buildRecovered, openWithFullLog } from './recover.js'
 import { takeoverLossText } from './takeover-losses.js'
 import { planTakeover } from './takeover-plan.js'
+import { unreachableHint } from './unreachable-hint.js'
 
 export interface MovesComponents {
   membership: ClusterMembership
@@ -96,6 +99,8 @@ export interface JoinOptions extends Pick<NodeChanges, 'kind' | 'capacityBytes'>
    * `kind`.
    */
   prefersSpare?: boolean
+  /** Joins even if the node's own drive has users, links or other things that are then lost. */
+  force?: boolean
 }
 
 /**
@@ -215,6 +220,11 @@ export class ClusterMoves {
         hint: `invite the other nodes to this cluster instead, or first run: dps-node vault rm ${vault.name}`,
       })
     }
+    const nowMs = this.#components.clock.now()
+    const losses =
+      machine === undefined || bound || current.removed || options.force
+        ? []
+        : await joinLosses(machine, { ...options, nowMs, isImporting: under !== undefined })
     const { name, zone, disk } = this.#init
     const { lineage } = membership
     const admission = await this.#requestAdmission(
@@ -227,7 +237,8 @@ export class ClusterMoves {
         addrs: this.#components.network?.addrs() ?? [],
         fromClusterId: current.clusterId,
         formerIds: lineage.slice(0, -1),
-        bound,
+        // Only the cluster can tell whether it is another branch of this drive, which replaces nothing.
+        bound: bound || losses.length > 0,
         kind: options.kind ?? 'full-time',
         capacityBytes: options.capacityBytes ?? 0,
         level: programLevel(),
@@ -236,7 +247,10 @@ export class ClusterMoves {
       },
       token,
       options,
-    )
+    ).catch((error) => {
+      const isRefused = losses.length > 0 && toDpsError(error).code === 'FAILED_PRECONDITION'
+      throw isRefused ? replacesDrive(losses, error) : error
+    })
     const keptAside = await membership.swap(async () => {
       // Check again now that the replica is closed, because files may have been added since the
       // request.
@@ -359,7 +373,7 @@ export class ClusterMoves {
       `could not reach any member of the cluster: ${failure.message}`,
       {
         cause: failure,
-        hint: 'check that the inviting node is running and reachable from this machine',
+        hint: unreachableHint(network.addrs(), this.#init.peerId),
       },
     )
   }
@@ -413,7 +427,7 @@ export class ClusterMoves {
     }
     if (isMember) return true
     throw new DpsError('UNAVAILABLE', 'could not reach any member of the cluster', {
-      hint: 'check that the inviting node is running and reachable from this machine',
+      hint: unreachableHint(network.addrs(), this.#init.peerId),
     })
   }
 
