@@ -204,7 +204,7 @@ const TABLE: Table = {
     },
     publicUrl: {
       key: 'api.public_url',
-      doc: 'Public URL at which users and programs reach this node, for example through a reverse proxy. It is used in links, logins and S3 endpoints. Leave empty if there is none.',
+      doc: 'Public URL at which users and programs reach this node, for example through a reverse proxy. It is used in links, logins and S3 endpoints, and in the share links of members that have none. Leave empty if there is none.',
       fallback: '',
       shape: text.publicUrl,
     },

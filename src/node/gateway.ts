@@ -22,6 +22,7 @@ import { Control } from './control.js'
 import type { DataPlane } from './data.js'
 import type { DurabilityPlane } from './durability.js'
 import { type Environment, tableOf } from './environment.js'
+import { memberPublicUrl } from './member-url.js'
 import type { MetadataPlane } from './metadata.js'
 import { DriveRelays } from './relays.js'
 import { retireDisk } from './retire-disk.js'
@@ -241,6 +242,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       ...services,
       ...(spans && { spans }),
       explainFull: durability.space.explain,
+      memberUrl: (options) => memberPublicUrl(metadataParts, options),
       userDelays: environment.userDelays,
       authorities: metadataParts.authorities,
       tlsTable: tableOf(environment, 'tls'),

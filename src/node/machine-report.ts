@@ -37,11 +37,16 @@ export class MachineReporter {
   pinStores: Pick<PinStores, 'isCrowding' | 'facts'> | undefined
   readonly #components: MachineReporterComponents
   readonly #version: string
+  readonly #publicUrl: string | undefined
   readonly #rates = new Map<string, { bytes: number; atMs: number }>()
 
-  constructor(components: MachineReporterComponents, { version }: { version: string }) {
+  constructor(
+    components: MachineReporterComponents,
+    { version, publicUrl }: Pick<MachineReport, 'version' | 'publicUrl'>,
+  ) {
     this.#components = components
     this.#version = version
+    this.#publicUrl = publicUrl
   }
 
   /** Returns a fresh report. Transfer rates are averaged over the time since the previous call. */
@@ -64,6 +69,7 @@ export class MachineReporter {
       }),
       links: this.#links(),
       apiPort: this.apiPort,
+      ...(this.#publicUrl && { publicUrl: this.#publicUrl }),
       clientInRate: await this.#rate('dps_api_content_bytes_total', 'in'),
       clientOutRate: await this.#rate('dps_api_content_bytes_total', 'out'),
       peerRate:

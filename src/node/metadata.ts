@@ -189,7 +189,7 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
   const early: Part[] = [contribution, direct, cluster]
   const machine = new MachineReporter(
     { storage, host, cluster, members, metrics },
-    { version: settings.version },
+    { version: settings.version, publicUrl: URL.parse(settings.api.publicUrl)?.origin },
   )
   const reports = new NodeReports(
     {

@@ -167,3 +167,23 @@ test.skipIf(!hasHomes).each(['hybrid', 'cluster_only'])(
     await eventually('the new file on the server', read, PATIENT)
   },
 )
+
+test.skipIf(!hasHomes)('a link made at home has the public URL of a current member', async () => {
+  const internet = new Internet(cleanUp)
+  const [s, h] = [internet.server('s'), internet.home('h')]
+  const url = 'https://drive.example.org'
+  const [server, home] = await Promise.all([
+    spawnNode({ prefix: s.prefix, listen, env: { DPS_API_PUBLIC_URL: url } }),
+    spawnNode({ prefix: h.prefix, listen }),
+  ])
+  await home.ok(['put', '-', '/photo'], { input: 'photo' })
+  await home.ok(['swarm', 'connect', `/ip4/${s.address}/tcp/4101/p2p/${server.peerId}`])
+  await server.ok(['cluster', 'join', await invite(home)])
+
+  const { stdout, stderr } = await home.ok(['share', '/photo'])
+  expect(stdout).toContain(`${url}/#share=`)
+  expect(stderr).not.toContain('only on this machine')
+
+  await home.ok(['node', 'remove', server.peerId])
+  expect((await home.ok(['share', '/photo'])).stdout).not.toContain(url)
+})

@@ -272,6 +272,27 @@ test.skipIf(!hasBrowser)(
 )
 
 test.skipIf(!hasBrowser)(
+  'a link uses the public URL of another member, and works there',
+  async () => {
+    const url = 'https://drive.example.org'
+    const [node, server] = await Promise.all([
+      spawnNode(),
+      spawnNode({ env: { DPS_API_PUBLIC_URL: url } }),
+    ])
+    await putFiles(node, { '/house.txt': 'a house' })
+    await server.ok(['cluster', 'join', (await node.ok(['cluster', 'invite'])).stdout.trim()])
+    const { page } = await openDrive({ node })
+    await row(page, 'house.txt').click({ button: 'right' })
+    await page.getByRole('menuitem', { name: 'Share' }).click()
+    await page.getByRole('button', { name: 'Create a link' }).click()
+    const link = await page.getByText(`${url}/#share=`).innerText()
+    expect(await page.getByText(ONLY_HERE).count()).toBe(0)
+    const { page: guest } = await openPage(link.replace(url, server.api))
+    await guest.getByText('a house').waitFor()
+  },
+)
+
+test.skipIf(!hasBrowser)(
   'a user can log in with a passkey until the password changes',
   async () => {
     const node = await spawnNode()

@@ -33,7 +33,7 @@ export const share: CliCommand = async (context, [path], options) => {
     throw usageError('limits apply only to upload links', 'add: --upload')
   }
   const { client } = await context.running()
-  const ownUrl = await reachableUrl(context)
+  const ownUrl = await reachableUrl(context, { forLinks: true })
   const { signal } = context
   const { entry } = await client.namespace.statPath(
     { path: withoutTrailingSlash(String(path)) },
@@ -80,13 +80,17 @@ export const HOW_TO_LET_OTHERS_IN = 'open the drive to your network with: dps-no
 /**
  * Returns the URL at which other programs on this computer can reach the drive.
  *
+ * @param request.forLinks whether the public URL of another member will do
  * @throws FAILED_PRECONDITION if this computer is a device and its node listens only on loopback.
  *   Other programs can't use the device's own connection to the cluster.
  */
-export async function reachableUrl(context: CommandContext): Promise<string> {
+export async function reachableUrl(
+  context: CommandContext,
+  request: { forLinks?: boolean } = {},
+): Promise<string> {
   const { client, url: connected } = await context.running()
   if (!context.isDevice) return connected
-  const { url } = await client.access.showAddress({}, { signal: context.signal })
+  const { url } = await client.access.showAddress(request, { signal: context.signal })
   if (url !== '') return url
   throw new DpsError(
     'FAILED_PRECONDITION',

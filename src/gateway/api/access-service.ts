@@ -52,6 +52,7 @@ export interface AccessServiceComponents extends AccountMethodsComponents {
   namespace: FolderMaker
   sessions: Pick<BrowserSessions, 'login' | 'list' | 'end'>
   audit?: Pick<AuditLog, 'list'>
+  memberUrl?: ((options: AbortOptions) => Promise<string | undefined>) | undefined
 }
 
 /**
@@ -78,9 +79,24 @@ export interface NodeAddresses {
  * Implements the `AccessService`: browser logins, accounts, users, tokens, links and the audit log.
  */
 export function accessService(
-  { sessions, people, limits, namespace, audit, clock = systemClock }: AccessServiceComponents,
+  {
+    sessions,
+    people,
+    limits,
+    namespace,
+    audit,
+    memberUrl,
+    clock = systemClock,
+  }: AccessServiceComponents,
   { web, remote, setLan }: NodeAddresses,
 ): ServiceMethods<typeof AccessService> {
+  /** Every member serves every link, so one with a public URL stands in for a node without one. */
+  const linkAddress = async (options: AbortOptions): Promise<DriveAddress | undefined> => {
+    const own = remote()
+    const url = own?.isPublicUrl ? undefined : await memberUrl?.(options)
+    if (url === undefined) return own
+    return { url, ca: '', otherUrls: [], isPublicUrl: true, isLan: own?.isLan ?? false }
+  }
   return {
     ...accountMethods({ sessions, people, limits }),
     webLogin: {
@@ -92,7 +108,12 @@ export function accessService(
         yield { isUsed: true }
       },
     },
-    showAddress: { verb: 'read', paths: noPaths, run: () => remote() ?? {} },
+    showAddress: {
+      verb: 'read',
+      paths: noPaths,
+      run: async ({ forLinks }, { options }) =>
+        (forLinks ? await linkAddress(options) : remote()) ?? {},
+    },
     setLan: {
       verb: 'owner',
       async run({ isOn }, call) {
@@ -258,7 +279,8 @@ export function accessService(
           token: tokenToWire({ ...token, ...created }, people),
           password,
         }
-        return { ...answer, createdFolders: missing, ...remote() }
+        const address = share === undefined ? remote() : await linkAddress(options)
+        return { ...answer, createdFolders: missing, ...address }
       },
     },
     setLink: {

@@ -60,7 +60,11 @@ import type {
   VaultControl,
   VaultSetupControl,
 } from '../services.js'
-import { accessService, type NodeAddresses } from './access-service.js'
+import {
+  type AccessServiceComponents,
+  accessService,
+  type NodeAddresses,
+} from './access-service.js'
 import { bytesService } from './bytes-service.js'
 import { clusterService } from './cluster-service.js'
 import { type ContentServiceComponents, contentService } from './content-service.js'
@@ -129,6 +133,12 @@ export interface Services extends ContentServiceComponents {
   recovery: RecoveryControl
   relays: RelayControl
   audit?: AuditLog
+  /**
+   * Returns the public URL of another member that is online, if there is one.
+   *
+   * @default no member has one
+   */
+  memberUrl?: AccessServiceComponents['memberUrl']
 }
 
 /** Builds the list of all API methods, including the gRPC health and reflection services. */

@@ -528,6 +528,8 @@ export interface MachineReport {
   links: LinkReport[]
   /** Port on which the node serves the API, or 0 if it doesn't. */
   apiPort: number
+  /** The origin of the node's `api.public_url`, if it has one. */
+  publicUrl?: string | undefined
   /** Rate of file data received from clients, in bytes per second. */
   clientInRate: number
   /** Rate of file data sent to clients, in bytes per second. */
