@@ -15,7 +15,8 @@ import { canMakeHosts, Hosts } from '../support/hosts.js'
 import { BIN, ROOT, spawnNode, type TestNode } from '../support/processes.js'
 import { hasProgram, pythonWithBoto } from '../support/programs.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-import { CHROMIUM, hasBrowser, row } from '../web/browser.js'
+import { freePort } from '../support/test-cluster.js'
+import { CHROMIUM, closeBrowser, hasBrowser, openDrive, requestFile, row } from '../web/browser.js'
 
 const NAME = 'drive.example.org'
 const PUBLIC = `https://${NAME}`
@@ -25,20 +26,22 @@ const [SERVER, CLIENT] = [0, 1]
 const page = readFileSync(join(ROOT, 'docs/how-to/reverse-proxy.md'), 'utf8')
 const recipe = (language: string) => page.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
 
+/** Writes a configuration with this server block into a folder, and returns the command. */
+function nginxWith(server: string, folder: string): string[] {
+  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+    (name) => `${name}_temp_path ${folder}/${name};`,
+  )
+  const main = `daemon off; master_process off; pid ${folder}/pid; events {}`
+  const text = `${main} http { access_log off; ${paths.join(' ')}\n${server}}`
+  writeFileSync(join(folder, 'nginx.conf'), text)
+  return ['nginx', '-e', 'stderr', '-c', join(folder, 'nginx.conf')]
+}
+
 /**
  * Each writes its configuration into a folder that has the certificate, and returns its command.
  */
 const PROXIES: Record<string, (folder: string) => string[]> = {
-  nginx: (folder) => {
-    const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-      (name) => `${name}_temp_path ${folder}/${name};`,
-    )
-    const server = recipe('nginx').replaceAll('/etc/ssl', folder)
-    const main = `daemon off; master_process off; pid ${folder}/pid; events {}`
-    const text = `${main} http { access_log off; ${paths.join(' ')}\n${server}}`
-    writeFileSync(join(folder, 'nginx.conf'), text)
-    return ['nginx', '-e', 'stderr', '-c', join(folder, 'nginx.conf')]
-  },
+  nginx: (folder) => nginxWith(recipe('nginx').replaceAll('/etc/ssl', folder), folder),
   caddy: (folder) => {
     const tls = `{\ntls ${folder}/drive.pem ${folder}/drive.key\n`
     const text = `{\nadmin off\n}\n${recipe('caddyfile').replace('{\n', tls)}`
@@ -203,3 +206,45 @@ for (const [proxy, configure] of Object.entries(PROXIES)) {
     })
   })
 }
+
+test.skipIf(!hasBrowser || !hasProgram('nginx'))(
+  'the web app uploads a file that is larger than the body limit of nginx',
+  async () => {
+    const limitBytes = 33 * 2 ** 20
+    const [folder, address] = [tempDir(), `127.0.0.1:${await freePort()}`]
+    const url = `http://${address}`
+    const node = await spawnNode({ env: { DPS_API_PUBLIC_URL: url } })
+    const server = recipe('nginx')
+      .replace('443 ssl', address)
+      .replace(/ssl_certificate.*/g, '')
+      .replace('client_max_body_size 0', `client_max_body_size ${limitBytes}`)
+      .replace('http://127.0.0.1:4180', node.api)
+    const [first, ...rest] = nginxWith(server, folder)
+    const nginx = spawn(first!, rest, { stdio: 'ignore' })
+    cleanUp(() => void nginx.kill('SIGKILL'))
+    await eventually('nginx', async () => (await fetch(`${url}/ready`)).ok)
+    const [file, bytes] = [join(folder, 'film'), randomBytes(2 * limitBytes)]
+    writeFileSync(file, bytes)
+
+    const { page } = await openDrive({ node })
+    cleanUp(closeBrowser)
+    expect(new URL(page.url()).origin).toBe(url)
+    const whole = await page.evaluate(async (sizeBytes) => {
+      return (
+        await fetch('/v1/files/whole', {
+          method: 'PUT',
+          body: new Blob([new Uint8Array(sizeBytes)]),
+        })
+      ).status
+    }, bytes.length)
+    expect(whole, 'the limit is in force').toBe(413)
+
+    await page.locator('input[type=file]').first().setInputFiles(file)
+    await eventually(
+      'the upload',
+      async () => (await requestFile(node, '/film', { method: 'HEAD' })).ok,
+    )
+    const stored = await (await requestFile(node, '/film')).arrayBuffer()
+    expect(bytes.equals(Buffer.from(stored))).toBe(true)
+  },
+)
