@@ -598,6 +598,14 @@ groups:
           summary: "Too few other peers keep a publication, and no other has taken a copy."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsPublishedCopiesUnverified
+        expr: max by (job, code) (dps_problem{code="published-copies-unverified"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "A publication has enough copies only according to a peer that is not in `exchange.allow`."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsNameNotUpdated
         expr: max by (job, code) (dps_problem{code="name-not-updated"}) > 0
         for: 30s

@@ -103,6 +103,18 @@ type OfBackup = OfVault & {
 type VaultFailure = OfBackup & Caused & { purpose: string }
 type OfDevice = Named & { deviceId: string; user: string; others: number }
 type TimeJump = { sizeMs: number; leftMs: number }
+type ReportedCopies = {
+  count: number
+  cid: string
+  wanted: number
+  secondHand: number
+  witness: string
+}
+
+const secondHandText = ({ cid, wanted, secondHand, witness }: ReportedCopies) =>
+  `the publication ${cid} has its ${wanted} wanted copies, but this node can't reach ${secondHand} of them, and knows that second hand from ${witness}`
+const othersToo = ({ count }: ReportedCopies) =>
+  count > 1 ? `. This applies to ${count} publications in total` : ''
 
 const FROM_CAUSE = {
   message: ({ cause }: Caused) => cause.message,
@@ -937,6 +949,25 @@ const KINDS = {
       `the publication ${cid} has ${confirmed} of ${wanted} wanted copies on other peers for now${count > 1 ? `. ${count} publications have too few in total` : ''}`,
     hint: ({ cid }) =>
       `a copy that stays unconfirmed for exchange.repair_after is replaced. See when each copy was last confirmed: dps-node stat ${cid}`,
+  }),
+  'published-copies-unverified': node<ReportedCopies>({
+    summary:
+      'A publication has enough copies only according to a peer that is not in `exchange.allow`.',
+    title: 'Copies of a publication are known only second hand',
+    serviceId: 'files',
+    action: 'review',
+    message: (fact) => `${secondHandText(fact)}, which is not in exchange.allow${othersToo(fact)}`,
+    hint: ({ cid }) =>
+      `if that peer is a friend, add it to exchange.allow, which also lets it store copies here. Until then, this node makes more copies when it can. See who has them: dps-node stat ${cid}`,
+  }),
+  'published-copies-second-hand': node<ReportedCopies>({
+    ...ADVICE,
+    summary: "A publication has enough copies, including some that only a friend's node can reach.",
+    title: 'Copies of a publication are known second hand',
+    serviceId: 'files',
+    action: 'wait',
+    message: (fact) => `${secondHandText(fact)}${othersToo(fact)}`,
+    hint: ({ cid }) => `see when each copy was last confirmed: dps-node stat ${cid}`,
   }),
   'name-not-updated': node<{
     count: number

@@ -169,6 +169,10 @@ export interface CopyResult {
    * announced it.
    */
   confirmedAtMs?: number
+  /** Another holder that says that it has checked the copy, if this node can't reach the peer. */
+  witness?: string
+  /** When the witness checked it, in milliseconds since the epoch. */
+  witnessedAtMs?: number
 }
 
 /** A warning for the user about a non-fatal problem. */

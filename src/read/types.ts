@@ -159,6 +159,8 @@ export interface PinStatus {
   label: string
   publisher: string
   copies: number
+  /** How many of the `copies` only a friend has checked. Absent if there are none. */
+  secondHandCopies?: number
   copiesWanted: number
 }
 

@@ -187,3 +187,33 @@ test.skipIf(!hasHomes)('a link made at home has the public URL of a current memb
   await home.ok(['node', 'remove', server.peerId])
   expect((await home.ok(['share', '/photo'])).stdout).not.toContain(url)
 })
+
+test.skipIf(!hasHomes)('a publisher counts a copy that only its friend can reach', async () => {
+  const internet = new Internet(cleanUp)
+  const routers = { changesPorts: true }
+  const [p, a, b] = [internet.home('p', routers), internet.server('a'), internet.home('b', routers)]
+  const fast = { DPS_EXCHANGE_REPAIR_AFTER: '8s' }
+  const bootstrap = [`/ip4/${a.address}/tcp/4101`]
+  const publisher = await spawnNode({ prefix: p.prefix, listen, bootstrap, env: fast })
+  const env = { ...fast, DPS_EXCHANGE_ALLOW: publisher.peerId }
+  const anna = await spawnNode({ prefix: a.prefix, listen, env })
+  const ben = await spawnNode({ prefix: b.prefix, listen, bootstrap, env })
+  await anna.connectedTo(publisher, ben)
+  const path = join(tempDir(), 'talk')
+  await writeFile(path, new Uint8Array(600_000).fill(7))
+  const cid = (await publisher.run(['publish', path, '--replicate', '2', '-Q'])).stdout.trim()
+  const secondHand = `knows that second hand from ${anna.peerId}`
+  await statusWith(publisher, `${secondHand}, which is not in exchange.allow`)
+
+  await publisher.ok(['config', 'set', 'exchange.allow', anna.peerId])
+  await publisher.restart()
+  await statusWith(publisher, `${secondHand}; see`)
+  expect((await publisher.ok(['status'])).stdout).not.toContain('wanted copies')
+  expect((await publisher.ok(['pin', 'ls'])).stdout).toContain('2 of 2 copies, 1 known second hand')
+  expect((await publisher.ok(['stat', cid])).stdout).toContain(
+    `${ben.peerId}  (second hand: ${anna.peerId}`,
+  )
+
+  await ben.kill()
+  await statusWith(publisher, 'has 1 of 2 wanted copies')
+})

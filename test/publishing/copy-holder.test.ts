@@ -77,7 +77,7 @@ async function setUp(quotaBytes = 0) {
         ...(await collect(references.endedPins())),
       ]
       const pin = pins.find((each) => each.cid.equals(cid))!
-      return statusOf(pin, book, { self: SELF, nowMs: time.nowMs }).state
+      return statusOf(pin, book, { self: SELF, secondHandOf: () => 0, nowMs: time.nowMs }).state
     },
     async folder(entries: Record<string, Uint8Array | string>): Promise<Content> {
       const path = join(await tempFolder(), 'site')

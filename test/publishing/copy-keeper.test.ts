@@ -2,7 +2,7 @@
 /** First copies, damaged copies, renewal, and what a restored publisher learns from its holders. */
 import type { CID } from 'multiformats/cid'
 import { describe, expect, test, vi } from 'vitest'
-import { DAY_MS, DiskFullError, delay } from '../../src/base/index.js'
+import { DAY_MS, DiskFullError, DpsError, delay } from '../../src/base/index.js'
 import { cidOf, digestOf, fileChunks, formatCid, sha256 } from '../../src/content/index.js'
 import { newChallenge } from '../../src/healing/index.js'
 import { CallClient } from '../../src/network/index.js'
@@ -16,7 +16,8 @@ import {
 } from '../../src/publishing/copies/codec.js'
 import { ORDER_MS } from '../../src/publishing/copies/holder.js'
 import { keyOf } from '../../src/publishing/copies/order-book.js'
-import { COPIES_PROTOCOL, METHOD } from '../../src/publishing/copies/survey.js'
+import { secondHandCopies } from '../../src/publishing/copies/second-hand.js'
+import { COPIES_PROTOCOL, METHOD, type SurveyedPeer } from '../../src/publishing/copies/survey.js'
 import { storedBlocks } from '../../src/publishing/stored-blocks.js'
 import { deferred } from '../gateway/fakes.js'
 import { startHost } from '../network/host-support.js'
@@ -101,6 +102,90 @@ describe('first copies', () => {
     await untilHealthy(publisher)
     // A slow machine may get to the next sweep.
     expect(asked.mock.calls.length).toBeLessThan(5)
+  })
+})
+
+describe('second-hand copies', () => {
+  const GRACE_MS = 1_000
+
+  /** The publisher wants two copies, and reaches Anna. Only Anna reaches Ben. */
+  async function throughAnna({ isFriend }: { isFriend: boolean }) {
+    const { swarm, publisher, holder: anna, join } = await friends(1, GRACE_MS)
+    if (isFriend) publisher.allow.add(anna.peerId)
+    const ben = await swarm.add(publisher)
+    const cid = await publisher.publish(2)
+    for (const [from, to] of [
+      [publisher, ben],
+      [ben, publisher],
+    ] as const) {
+      const open = from.host.openStream.bind(from.host)
+      vi.spyOn(from.host, 'openStream').mockImplementation(async (peerId, ...rest) => {
+        if (peerId === to.peerId) throw new DpsError('UNAVAILABLE', 'no route')
+        return await open(peerId, ...rest)
+      })
+    }
+    await ben.connect(anna)
+    await untilPinned(ben, cid)
+    const untilFact = (fact: object) =>
+      vi.waitFor(() => expect(publisher.keeper.facts()).toMatchObject([fact]), 60_000)
+    return { swarm, publisher, anna, ben, cid, join, untilFact }
+  }
+
+  test("a friend's report counts until the friend no longer confirms the copy", async () => {
+    const { publisher, anna, ben, cid, untilFact } = await throughAnna({ isFriend: true })
+    await untilFact({ code: 'published-copies-second-hand', secondHand: 1, witness: anna.peerId })
+    const reported = { peerId: ben.peerId, witness: anna.peerId, error: '' }
+    expect(publisher.keeper.describe(cid).holders).toContainEqual(expect.objectContaining(reported))
+    expect(await again(publisher, cid, 2)).toMatchObject([{ peerId: anna.peerId }, reported])
+    await ben.leave()
+    await untilFact({ code: 'published-copies-missing', confirmed: 1 })
+  })
+
+  test('a report survives a restart, and expires', async () => {
+    const { swarm, publisher, cid, untilFact } = await throughAnna({ isFriend: true })
+    await untilFact({ code: 'published-copies-second-hand' })
+    await publisher.restart()
+    const pin = (await publisher.references.pinOf(cid))!
+    expect(publisher.keeper.statusOf(pin)).toMatchObject({ copies: 2, secondHandCopies: 1 })
+    swarm.aheadMs = 2 * GRACE_MS + 1
+    expect(publisher.keeper.statusOf(pin).copies).toBe(1)
+  })
+
+  test("a stranger's report stops neither the warning nor the repair", async () => {
+    const { publisher, anna, cid, join, untilFact } = await throughAnna({ isFriend: false })
+    await untilFact({ code: 'published-copies-unverified', confirmed: 1, witness: anna.peerId })
+    await untilPinned(await join(), cid)
+    await untilHealthy(publisher)
+  })
+
+  test('a report does not overrule what the publisher has found out itself', () => {
+    const witnessed = ['self', 'anna', 'cheat', 'emptied', 'lost', 'far', 'far', 'unknown'].map(
+      (peerId) => ({ peerId, ageMs: 5_000 }),
+    )
+    const failed = (peerId: string, code: 'DATA_LOSS' | 'UNAVAILABLE') => ({
+      peerId,
+      state: 'unusable',
+      error: new DpsError(code, ''),
+    })
+    const peers = [
+      { peerId: 'anna', state: 'holds', witnessed, checkedMs: performance.now() },
+      { peerId: 'emptied', state: 'accepts' },
+      failed('cheat', 'DATA_LOSS'),
+      failed('lost', 'UNAVAILABLE'),
+      failed('far', 'UNAVAILABLE'),
+    ] as SurveyedPeer[]
+    const nowMs = Date.now()
+    const facts = {
+      self: 'self',
+      nowMs,
+      lostAtMs: new Map([['lost', nowMs - 1_000]]),
+      isAllowed: () => true,
+    }
+    expect(
+      secondHandCopies(peers, facts)
+        .map(({ peerId }) => peerId)
+        .sort(),
+    ).toEqual(['far', 'unknown'])
   })
 })
 

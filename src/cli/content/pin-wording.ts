@@ -25,11 +25,17 @@ export function pinLabel(pin: PinListResponse): string {
   return `${cid}${name === '' ? '' : ` ${shown(name)}`}${as}${state === '' ? '' : `  (${state})`}`
 }
 
-function stateText({ state, copies, copiesWanted, isIncomplete }: PinListResponse): string {
+function stateText({
+  state,
+  copies,
+  copiesWanted,
+  secondHandCopies,
+  isIncomplete,
+}: PinListResponse): string {
   const count = copiesWanted === 0 ? '' : `, ${copies} of ${plural(copiesWanted, 'copy', 'copies')}`
   switch (state) {
     case 'published':
-      return `published${count}`
+      return `published${count}${secondHandCopies ? `, ${secondHandCopies} known second hand` : ''}`
     case 'restoring':
       return 'published, but not fetched back from its holders yet'
     case 'copy':
@@ -82,6 +88,7 @@ export function pinJson(pin: PinListResponse) {
     publisher: pin.publisher || null,
     copies,
     copiesWanted,
+    ...(pin.secondHandCopies && { secondHandCopies: pin.secondHandCopies }),
     ...(pin.named && { named: pin.named }),
     ...(pin.isIncomplete && { isIncomplete: true }),
   }

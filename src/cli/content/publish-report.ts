@@ -56,7 +56,7 @@ export class PublishReport {
   readonly #init: PublishReportInit
   readonly #startedAtMs = performance.now()
   #sum = { root: '', files: 0, sizeBytes: 0, newBytes: 0, failed: 0, announced: true }
-  #copies: Pick<Copy, 'peerId' | 'where' | 'error' | 'code'>[] = []
+  #copies: Pick<Copy, 'peerId' | 'where' | 'error' | 'code' | 'witness'>[] = []
   readonly #excluded: Excluded = { ignored: 0, hidden: 0, paths: [] }
   /** The holders of each root, by CID. */
   readonly #holders = new Map<string, TicketPeer[]>()
@@ -206,10 +206,11 @@ export class PublishReport {
 
   #printCopies(): void {
     const context = this.#context
-    for (const { peerId, where, error, code } of this.#copies) {
+    for (const { peerId, where, error, code, witness } of this.#copies) {
       const place = where === '' ? peerId : `${peerId} (${where})`
       const why = REFUSALS.includes(code) ? `it responded "${error}"` : error
-      context.noteAsIs(error === '' ? `copied to ${place}` : `no copy on ${place}: ${why}`)
+      const made = witness ? `${place} has a copy, according to ${witness}` : `copied to ${place}`
+      context.noteAsIs(error === '' ? made : `no copy on ${place}: ${why}`)
     }
     if (this.#copies.some(({ code }) => code === 'PERMISSION_DENIED')) {
       context.note(
@@ -268,7 +269,13 @@ export class PublishReport {
         this.#copiesMissing += Math.max(0, total - made)
         this.#copiesWanted = Math.max(this.#copiesWanted, copiesWanted)
         this.#copies.push(
-          ...copies.map(({ peerId, where, error, code }) => ({ peerId, where, error, code })),
+          ...copies.map(({ peerId, where, error, code, witness }) => ({
+            peerId,
+            where,
+            error,
+            code,
+            ...(witness && { witness }),
+          })),
         )
         break
       }

@@ -53,10 +53,11 @@ export function shapeRows(context: CommandContext, shape: ContentShape): void {
 export function statJson(answer: StatResponse): Record<string, unknown> {
   return {
     ...shapeJson(answer),
-    copies: answer.copies.map(({ peerId, where, confirmedAtMs }) => ({
+    copies: answer.copies.map(({ peerId, where, confirmedAtMs, witness, witnessedAtMs = 0 }) => ({
       peerId,
       where,
       confirmedAt: confirmedAtMs > 0 ? new Date(confirmedAtMs).toISOString() : null,
+      ...(witness && { witness, witnessedAt: new Date(witnessedAtMs).toISOString() }),
     })),
     ...(answer.copiesWanted > 0 && { copiesWanted: answer.copiesWanted }),
     localBytes: answer.localBytes,
@@ -85,9 +86,12 @@ export function statScreen(
       `${count(answer.copiesWanted, 'copy', 'copies')} besides the publisher's`,
     )
   if (answer.copies.length === 0) row(context, 'Copies', 'none known')
-  for (const { peerId, where, confirmedAtMs } of answer.copies) {
+  for (const { peerId, where, confirmedAtMs, witness, witnessedAtMs = 0 } of answer.copies) {
     const peer = [names.get(peerId) ?? peerId, shown(where)].filter(Boolean).join('  ')
-    if (confirmedAtMs === 0) row(context, 'Announced', `${peer}  (not confirmed)`)
+    if (witness) {
+      const by = `${names.get(witness) ?? witness} confirmed it ${localTime(witnessedAtMs)}`
+      row(context, 'Reported', `${peer}  (second hand: ${by})`)
+    } else if (confirmedAtMs === 0) row(context, 'Announced', `${peer}  (not confirmed)`)
     else row(context, 'Copy', `${peer}  (confirmed ${localTime(confirmedAtMs)})`)
   }
 }

@@ -99,6 +99,7 @@ export function pinToWire(pin: PinInfo & { policy?: string }): PinListResponse {
     label,
     publisher,
     copies,
+    ...(pin.secondHandCopies && { secondHandCopies: pin.secondHandCopies }),
     copiesWanted,
     ...(pin.named && { named: pin.named }),
     isIncomplete: pin.isIncomplete === true,

@@ -15,7 +15,8 @@ import {
   SignedOrder,
 } from '../../wire/exchange/copies.js'
 
-const COPIES_MAX = 100
+/** Maximum number of copies in an order. */
+export const COPIES_MAX = 100
 /** Maximum number of ranges in one challenge. Each makes the holder read a whole chunk. */
 export const CHALLENGE_RANGES = 8
 const ORDER_BYTES_MAX = 512
@@ -25,6 +26,7 @@ export const RESOLVE_NAME = 'resolve-name'
 export const LIST_ORDERS = 'list-orders'
 /** Number of orders on a full page. With `ORDER_BYTES_MAX`, it fits into the header of a call. */
 export const LISTED_ORDERS_MAX = 100
+const PEER_ID = /^[1-9A-HJ-NP-Za-km-z]{32,64}$/
 const STATES = ['accepts', 'fetching', 'holds'] as const
 
 /** What a publisher orders. See the message `Order` for the meaning of the fields. */
@@ -70,6 +72,8 @@ export interface CopyAnswer {
   proofs?: Uint8Array
   /** Bytes that it would still store for this publisher, if it accepts a copy. */
   freeBytes?: number
+  /** The other holders that have proven a copy to it, if it holds one and the publisher asks. */
+  witnessed?: { peerId: string; ageMs: number }[]
 }
 
 /** Returns the key under which the peers that know a name announce it in the DHT. */
@@ -153,10 +157,17 @@ export function decodeCheck(bytes: Uint8Array): {
 }
 
 /** Encodes the response to a `check-copy` request. */
-export function encodeAnswer({ state, order, proofs, freeBytes = 0 }: CopyAnswer): Uint8Array {
+export function encodeAnswer({
+  state,
+  order,
+  proofs,
+  freeBytes = 0,
+  witnessed = [],
+}: CopyAnswer): Uint8Array {
   return CheckCopyReply.encode({
     state: STATES.indexOf(state),
     freeBytes,
+    witnessed: witnessed.slice(0, COPIES_MAX),
     ...(order && { order: wireBytes(order.bytes) }),
     ...(proofs && { proofs: wireBytes(proofs) }),
   })
@@ -168,9 +179,13 @@ export function encodeAnswer({ state, order, proofs, freeBytes = 0 }: CopyAnswer
  * @throws INVALID_ARGUMENT if it is malformed, or has an invalid order
  */
 export function decodeAnswer(bytes: Uint8Array): CopyAnswer {
-  const wire = decodeMessage('check-copy reply', () => CheckCopyReply.decode(bytes))
+  const wire = decodeMessage('check-copy reply', () =>
+    CheckCopyReply.decode(bytes, { limits: { witnessed: COPIES_MAX } }),
+  )
   const state = STATES[wire.state]
   if (state === undefined) throw bad('the reply has an unknown state')
+  if (!wire.witnessed.every(({ peerId }) => PEER_ID.test(peerId)))
+    throw bad('the reply has an invalid peer id')
   return { ...wire, state, order: wire.order.length > 0 ? decodeOrder(wire.order) : undefined }
 }
 

@@ -6,7 +6,8 @@
  * proofs, and replace lost ones as `planCopies` decides. Orders travel with these checks, so a renewal
  * or a withdrawal reaches every holder that is online at the same time as one that knows it.
  *
- * A copy that has never been made is made as soon as a willing peer connects.
+ * A copy that has never been made is made as soon as a willing peer connects. The publisher also counts
+ * the copies that it can't reach, if a friend has checked them (`second-hand.ts`).
  *
  * Traffic is bounded: a node runs one repair at a time, and backs off while transfers fail. Nothing
  * here deletes a copy. See docs/internals/network.md#copies-on-independent-peers.
@@ -48,11 +49,12 @@ import {
 } from './codec.js'
 import { CopyHolder, type CopyHolderComponents, type KeepCopy, ORDER_MS } from './holder.js'
 import { KeptNames, type KeptNamesComponents } from './names.js'
-import { OrderBook, type OrderRecord } from './order-book.js'
+import { OrderBook, type OrderRecord, type SecondHandCopy } from './order-book.js'
 import { OwnOrders } from './own-orders.js'
 import { statusOf } from './pin-status.js'
 import { type CopyFacts, planCopies, provenCopies } from './plan.js'
 import { OrderRecovery, type OrderRecoveryComponents } from './recovery.js'
+import { SECOND_HAND_GRACES, secondHandCopies } from './second-hand.js'
 import { SilentPeers } from './silent-peers.js'
 import { COPIES_PROTOCOL, CopySurvey, METHOD, type SurveyComponents } from './survey.js'
 import { holdersForTicket } from './ticket-holders.js'
@@ -73,6 +75,12 @@ const SLOW_DHT_PAUSE_MS = MINUTE_MS
 const FAILED_PEERS_MAX = 1_000
 /** Each check may read several chunks. */
 const IN_FLIGHT_PER_PEER_MAX = 4
+const COPY_PROBLEMS = [
+  'published-copies-missing',
+  'published-copies-pending',
+  'published-copies-unverified',
+  'published-copies-second-hand',
+] as const
 
 export interface CopyKeeperComponents
   extends Omit<CopyHolderComponents, 'book' | 'clock' | 'integrity'>,
@@ -118,6 +126,8 @@ interface Progress {
   arrived?: Set<string> | undefined
   /** The peers that have proven their copy in the last survey. */
   proven?: Set<string>
+  /** When each known holder was first missed after it had proven its copy, by the cluster's clock. */
+  lostAtMs?: Map<string, number>
   /** The last repair that was started in the background. It never rejects. */
   repair?: Promise<unknown>
   /** Whether a person is waiting for the copies. */
@@ -279,11 +289,16 @@ export class CopyKeeper implements Part {
     const { missing, targets } = planCopies(this.#factsOf(record, survey, Infinity))
     const failed = await this.#copy(record, survey, { missing, targets, signal })
     const isShort = record.shortSinceMs !== undefined
-    return survey.peers.flatMap(({ peerId, state, error = failed.get(peerId) }): CopyResult[] => {
-      const copy = this.#copyOn(peerId, record.holders.get(peerId))
-      if (state === 'holds') return [copy]
-      return isShort && error ? [{ ...copy, error: error.message, code: error.code }] : []
-    })
+    const vouched = this.#vouched(record).map((copy) => this.#reportedCopy(record, copy))
+    const checked = survey.peers.flatMap(
+      ({ peerId, state, error = failed.get(peerId) }): CopyResult[] => {
+        if (vouched.some((copy) => copy.peerId === peerId)) return []
+        const copy = this.#copyOn(peerId, record.holders.get(peerId))
+        if (state === 'holds') return [copy]
+        return isShort && error ? [{ ...copy, error: error.message, code: error.code }] : []
+      },
+    )
+    return [...checked, ...vouched]
   }
 
   /**
@@ -352,16 +367,26 @@ export class CopyKeeper implements Part {
   /** Explains why this node has a pin. */
   statusOf(pin: Pin): PinStatus {
     const { peerId: self, clock } = this.#components
-    return statusOf(pin, this.#book, { self, nowMs: clock.now() })
+    return statusOf(pin, this.#book, {
+      self,
+      nowMs: clock.now(),
+      secondHandOf: (record) => this.#vouched(record).length,
+    })
   }
 
-  /** Returns the wanted number of copies of a CID, and the other peers that have proven theirs. */
+  /** Returns the wanted number of copies of a CID, and the other peers with a proven or reported copy. */
   describe(cid: CID): { copiesWanted: number; holders: CopyResult[] } {
     const orders = this.#book.list(cid).filter(({ order }) => this.#holder.isActive(order))
     const newestLast = orders.flatMap(({ holders }) => [...holders]).sort((a, b) => a[1] - b[1])
+    const holders = new Map(
+      newestLast.map(([peerId, atMs]) => [peerId, this.#copyOn(peerId, atMs)]),
+    )
+    for (const record of orders)
+      for (const copy of this.#secondHand(record))
+        holders.set(copy.peerId, this.#reportedCopy(record, copy))
     return {
       copiesWanted: Math.max(0, ...orders.map(({ order }) => order.copies)),
-      holders: [...new Map(newestLast)].map(([peerId, atMs]) => this.#copyOn(peerId, atMs)),
+      holders: [...holders.values()],
     }
   }
 
@@ -399,27 +424,66 @@ export class CopyKeeper implements Part {
     return kept
   }
 
-  /** Reports this node's own publications that have too few copies, and names that are out of date. */
+  /**
+   * Reports this node's own publications that have too few copies, or enough only second hand, and
+   * names that are out of date.
+   */
   facts(): Fact[] {
-    const { peerId, clock } = this.#components
-    const short = this.#book.list().flatMap((record) => {
-      const { order, shortSinceMs, holders } = record
-      if (order.publisher !== peerId || !this.#isShort(record)) return []
-      const isLate =
-        this.#firstCopies(record) > 0 || clock.now() - (shortSinceMs ?? Infinity) >= this.#graceMs
-      const isMissing = isLate && !this.#progressOf(record).isIssuing
-      const confirmed = record.provenCopies ?? Math.min(holders.size, order.copies - 1)
-      return { cid: formatCid(order.cid), wanted: order.copies, confirmed, isMissing }
-    })
-    const facts = [true, false].flatMap((isMissing): Fact[] => {
-      const some = short.filter((each) => each.isMissing === isMissing)
+    const own = this.#book.list().filter(({ order }) => order.publisher === this.#components.peerId)
+    const found = own.flatMap((record) => this.#shortageOf(record) ?? [])
+    const facts = COPY_PROBLEMS.flatMap((code): Fact[] => {
+      const some = found.filter((each) => each.code === code)
       const [worst] = some.sort((a, b) => a.confirmed - b.confirmed)
-      if (worst === undefined) return []
-      const { cid, wanted, confirmed } = worst
-      const code = isMissing ? 'published-copies-missing' : 'published-copies-pending'
-      return [{ code, count: some.length, cid, wanted, confirmed }]
+      return worst === undefined ? [] : [{ ...worst, count: some.length }]
     })
     return [...facts, ...this.names.facts()]
+  }
+
+  /** Describes how an order of this node falls short of the wanted number of proven copies. */
+  #shortageOf(record: OrderRecord) {
+    const { order, shortSinceMs, holders } = record
+    if (!this.#holder.isActive(order) || this.#book.isSuperseded(order)) return undefined
+    const proven = record.provenCopies ?? Math.min(holders.size, order.copies - 1)
+    const confirmed = proven + this.#vouched(record).length
+    const counts = { cid: formatCid(order.cid), wanted: order.copies, confirmed }
+    const needed = this.#secondHand(record).slice(0, Math.max(0, order.copies - proven))
+    const reported = needed.length > 0 &&
+      proven + needed.length === order.copies && {
+        ...counts,
+        secondHand: needed.length,
+        witness: needed.at(-1)!.witness,
+      }
+    if (!this.#isShort(record))
+      return reported ? { code: 'published-copies-second-hand' as const, ...reported } : undefined
+    const shortForMs = this.#components.clock.now() - (shortSinceMs ?? Infinity)
+    const isLate = this.#firstCopies(record) > 0 || shortForMs >= this.#graceMs
+    if (!isLate || this.#progressOf(record).isIssuing)
+      return { code: 'published-copies-pending' as const, ...counts }
+    if (reported && confirmed < order.copies)
+      return { code: 'published-copies-unverified' as const, ...reported }
+    return { code: 'published-copies-missing' as const, ...counts }
+  }
+
+  /** Returns the reported copies of an order that have not expired, those of friends first. */
+  #secondHand({ secondHand = [] }: OrderRecord): SecondHandCopy[] {
+    const nowMs = this.#components.clock.now()
+    const lifetimeMs = SECOND_HAND_GRACES * this.#graceMs
+    // A clock that was turned back must not extend a report indefinitely.
+    return secondHand.filter(({ provenAtMs }) => Math.abs(nowMs - provenAtMs) <= lifetimeMs)
+  }
+
+  /** Returns the reported copies that count, because the witness is a friend. */
+  #vouched(record: OrderRecord): SecondHandCopy[] {
+    return this.#secondHand(record).filter(({ witness }) => this.#components.isAllowed(witness))
+  }
+
+  /** Lists the holders that have proven a copy in this node's last survey, for the publisher. */
+  #witnessed(record: OrderRecord) {
+    const nowMs = this.#components.clock.now()
+    return [...(this.#progress.get(record)?.proven ?? [])].flatMap((peerId) => {
+      const ageMs = Math.ceil(nowMs - (record.holders.get(peerId) ?? 0))
+      return peerId === record.order.publisher || ageMs < 0 ? [] : { peerId, ageMs }
+    })
   }
 
   /** Checks whether an order is in force, and had too few copies when they were last counted. */
@@ -450,6 +514,8 @@ export class CopyKeeper implements Part {
       this.#sweepSoon()
       await this.#book.save(record)
     }
+    if (record && peer === order.publisher && answer.state === 'holds')
+      answer.witnessed = this.#witnessed(record)
     return { payload: encodeAnswer(answer) }
   }
 
@@ -546,7 +612,7 @@ export class CopyKeeper implements Part {
     const mayRenew = isOwn && !isTtl
     if (!isPinned) {
       // Nothing is known about the copies of content that this node doesn't have.
-      Object.assign(record, { shortSinceMs: undefined, madeCopies: copies })
+      Object.assign(record, { shortSinceMs: undefined, secondHand: undefined, madeCopies: copies })
       if (mayRenew && record.isRestoring) await this.#renewWithoutContent(record, signal)
       return
     }
@@ -644,16 +710,35 @@ export class CopyKeeper implements Part {
     for (const [peerId, atMs] of holders)
       if (nowMs - atMs > FORGET_HOLDER_MS) holders.delete(peerId)
     const proven = provenCopies(this.#factsOf(record, survey, 0))
-    const isShort = proven < record.order.copies
+    this.#noteSecondHand(record, survey)
+    const counted = proven + this.#vouched(record).length
+    const isShort = counted < record.order.copies
     // The minimum handles a clock that was turned back.
     record.shortSinceMs = isShort ? Math.min(nowMs, record.shortSinceMs ?? nowMs) : undefined
     record.provenCopies = proven
     const { copies } = record.order
-    record.madeCopies = Math.min(copies, Math.max(proven, copies - firstCopies))
+    record.madeCopies = Math.min(copies, Math.max(counted, copies - firstCopies))
     const progress = this.#progressOf(record)
     progress.proven = new Set(survey.holders)
     if (!isShort) progress.failures = 0
     await this.#book.save(record)
+  }
+
+  /** Replaces the reported copies of this node's own order with those from a survey. */
+  #noteSecondHand(record: OrderRecord, survey: CopySurvey): void {
+    const { peerId: self, clock, isAllowed } = this.#components
+    if (record.order.publisher !== self) return
+    const nowMs = clock.now()
+    const progress = this.#progressOf(record)
+    const lost = [
+      ...(progress.lostAtMs ?? []),
+      ...[...(progress.proven ?? [])].map((id) => [id, nowMs] as const),
+    ]
+    const { holders } = survey
+    const lostAtMs = new Map(lost.filter(([id]) => record.holders.has(id) && !holders.includes(id)))
+    progress.lostAtMs = lostAtMs
+    const copies = secondHandCopies(survey.peers, { self, nowMs, lostAtMs, isAllowed })
+    record.secondHand = copies.length > 0 ? copies : undefined
   }
 
   /**
@@ -716,7 +801,8 @@ export class CopyKeeper implements Part {
       const hadPrevious = friends.includes(peer.peerId)
       return { ...peer, hadPrevious, failures: this.#failures.peek(peer.peerId) ?? 0 }
     })
-    const state = { peers, shortForMs, firstCopies: this.#firstCopies(record) }
+    const secondHand = this.#vouched(record).length
+    const state = { peers, shortForMs, secondHand, firstCopies: this.#firstCopies(record) }
     return { ...record.order, ...state, self: this.#components.peerId, graceMs: this.#graceMs }
   }
 
@@ -728,6 +814,13 @@ export class CopyKeeper implements Part {
       error: '',
       ...(confirmedAtMs && { confirmedAtMs }),
     }
+  }
+
+  #reportedCopy(
+    { holders }: OrderRecord,
+    { peerId, witness, provenAtMs }: SecondHandCopy,
+  ): CopyResult {
+    return { ...this.#copyOn(peerId, holders.get(peerId)), witness, witnessedAtMs: provenAtMs }
   }
 
   /** Makes the next survey due within `inMs`. It never postpones one. */

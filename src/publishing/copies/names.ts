@@ -471,6 +471,7 @@ export class KeptNames {
       holders: new Map<string, number>(record?.friends?.map((peerId) => [peerId, 0] as const)),
       madeCopies: undefined,
       provenCopies: undefined,
+      secondHand: undefined,
     }
     await own.decide(terms, { found, state: isMove ? unproven : {} })
     return book.name(name)!

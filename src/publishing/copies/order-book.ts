@@ -7,6 +7,15 @@ import type { Log } from '../../observability/index.js'
 import { type CopyOrder, decodeOrder, nameKey, nameOf, type PublicationName } from './codec.js'
 import { knowsDecision } from './decisions.js'
 
+/** A copy that another holder has checked. */
+export interface SecondHandCopy {
+  peerId: string
+  /** The holder that has reported it. */
+  witness: string
+  /** When it was proven to the witness, in milliseconds since the epoch. */
+  provenAtMs: number
+}
+
 /** An order, and what this node knows about its copies. */
 export interface OrderRecord {
   order: CopyOrder
@@ -19,6 +28,8 @@ export interface OrderRecord {
   shortSinceMs: number | undefined
   /** Number of copies that were proven in the last survey. */
   provenCopies?: number | undefined
+  /** For an order of this node, the other copies that holders reported in the last survey. */
+  secondHand?: SecondHandCopy[] | undefined
   /** How many of the wanted copies have existed at some time. Only these get a grace period. */
   madeCopies?: number | undefined
   /** Set while this node's pin doesn't match an order of its own that it has learned back. */

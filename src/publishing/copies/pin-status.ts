@@ -6,11 +6,19 @@ import type { OrderBook, OrderRecord } from './order-book.js'
 /** A pin that is wanted for several reasons is shown with the first of them. */
 const PRECEDENCE: PinState[] = ['published', 'following', 'copy', 'pinned', 'outdated', 'abandoned']
 
-/** Returns the state of a pin, which may be an ended one. */
+/**
+ * Returns the state of a pin, which may be an ended one.
+ *
+ * @param facts.secondHandOf counts the copies of an order that friends have checked for this node
+ */
 export function statusOf(
   pin: Pin,
   book: Pick<OrderBook, 'list' | 'name' | 'isSuperseded'>,
-  { self, nowMs }: { self: string; nowMs: number },
+  {
+    self,
+    nowMs,
+    secondHandOf,
+  }: { self: string; nowMs: number; secondHandOf(record: OrderRecord): number },
 ): PinStatus {
   const records = book.list(pin.cid)
   const isEnded = pin.expiresAt === ENDED_AT
@@ -37,12 +45,14 @@ export function statusOf(
     else if (name?.follow !== undefined) state = 'following'
     else state = isWanted ? 'copy' : 'abandoned'
     const hasCopies = isWanted && !isEnded && !isOutdated
+    const secondHandCopies = hasCopies ? secondHandOf(record!) : 0
     return {
       state,
       label,
       publisher: state === 'pinned' ? '' : publisher,
       copiesWanted: hasCopies ? copies : 0,
-      copies: hasCopies ? provenCopies(record!, self) : 0,
+      copies: hasCopies ? provenCopies(record!, self) + secondHandCopies : 0,
+      ...(secondHandCopies > 0 && { secondHandCopies }),
     }
   })
   const rank = ({ state }: PinStatus) => PRECEDENCE.indexOf(state)

@@ -38,6 +38,8 @@ export interface CopyFacts {
   copies: number
   /** How many of them have never been made. */
   firstCopies?: number
+  /** Number of copies on unreachable peers that friends have checked. See `second-hand.ts`. */
+  secondHand?: number
   sizeBytes: number
   peers: readonly PeerFinding[]
   /** How long there have been too few copies, in milliseconds. */
@@ -75,7 +77,7 @@ export function planCopies(facts: CopyFacts): CopyPlan {
   const peers = facts.peers.filter(({ peerId }) => peerId !== publisher)
   const isPatient = shortForMs < graceMs + FETCHING_MS_MAX
   const arriving = isPatient ? peers.filter(({ state }) => state === 'fetching').length : 0
-  const lacking = Math.max(0, copies - provenCopies(facts) - arriving)
+  const lacking = Math.max(0, copies - provenCopies(facts) - (facts.secondHand ?? 0) - arriving)
   const isBefore = ({ peerId, state, repairs }: PeerFinding) =>
     state === 'holds' && repairs && (peerId === publisher || peerId < self)
   const turn = self === publisher ? 0 : facts.peers.filter(isBefore).length

@@ -59,9 +59,11 @@ export interface SurveyComponents {
   reputation: Pick<Reputation, 'recordOf' | 'failed' | 'trusted'>
 }
 
-export interface SurveyedPeer extends PeerFinding {
+export interface SurveyedPeer extends PeerFinding, Pick<CopyAnswer, 'witnessed'> {
   /** Why it is unusable. */
   error?: DpsError
+  /** Monotonic time of the check, if it has proven a copy. */
+  checkedMs?: number
 }
 
 /** One round of checks for one order. This node must have the content, to verify the proofs. */
@@ -239,14 +241,15 @@ export class CopySurvey {
     peerId: string,
     challenge: Challenge,
     mayHold: boolean,
-  ): Promise<Pick<PeerFinding, 'state'> & Partial<PeerFinding>> {
+  ): Promise<Pick<PeerFinding, 'state'> & Partial<SurveyedPeer>> {
     const { store, reputation } = this.#components
+    const checkedMs = performance.now()
     const answer = await this.#call(peerId, challenge)
     if (answer === undefined) {
       const holds = mayHold && (await this.#sendsBlocks(peerId, challenge))
       return { state: holds ? 'holds' : 'legacy' }
     }
-    const { state, proofs, freeBytes = 0 } = answer
+    const { state, proofs, freeBytes = 0, witnessed = [] } = answer
     if (state !== 'holds' && !reputation.trusted(peerId))
       throw new DpsError('DATA_LOSS', 'the peer has recently sent corrupt data')
     if (state !== 'holds') return { state, freeBytes }
@@ -255,7 +258,7 @@ export class CopySurvey {
     // At least one range must have been compared.
     if (wrongProofs(own, theirs).includes(true) || own.every(({ length }) => length === 0))
       throw new DpsError('DATA_LOSS', 'the peer could not prove that it has the copy')
-    return { state, repairs: true }
+    return { state, repairs: true, witnessed, checkedMs }
   }
 
   /** Checks a holder from before 0.4.0, which gives no proofs, by fetching one of the blocks. */
