@@ -213,13 +213,14 @@ export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
   // An earlier build has other messages, which only its own client knows.
   const library = pathToFileURL(path.join(bin, '../../dist/index.js')).href
   const Client: typeof ApiClient = bin === BIN ? ApiClient : (await import(library)).ApiClient
-  const stop = async () => {
+  const end = async (signal: NodeJS.Signals) => {
     if (child.exitCode !== null || child.signalCode !== null) return
     const ended = once(child, 'exit')
-    child.kill('SIGTERM')
+    child.kill(signal)
     await ended
     children.delete(child)
   }
+  const stop = () => end('SIGTERM')
   return {
     dataDir,
     peerId: ready.peerId,
@@ -229,12 +230,7 @@ export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
     pid: child.pid!,
     readyMs,
     stop,
-    kill: async () => {
-      const ended = once(child, 'exit')
-      child.kill('SIGKILL')
-      await ended
-      children.delete(child)
-    },
+    kill: () => end('SIGKILL'),
     destroy: async () => {
       await stop()
       fs.rmSync(dataDir, { recursive: true, force: true })

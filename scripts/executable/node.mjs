@@ -8,6 +8,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
+import { constants } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { installLocked } from './install.mjs'
 
@@ -66,8 +67,8 @@ export async function switchToShippedNode() {
   // A terminal sends SIGINT to both processes.
   process.on('SIGINT', () => {})
   process.prependListener('SIGTERM', () => child.kill())
-  const [code] = await once(child, 'exit')
-  process.exit(code ?? 1)
+  const [code, signal] = await once(child, 'exit')
+  process.exit(code ?? 128 + constants.signals[signal])
 }
 
 if (process.argv[1]?.endsWith(join('executable', 'node.mjs'))) console.log(dirname(shippedNode()))

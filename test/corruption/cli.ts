@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { between, MIB, seededRandom } from '../support/data.js'
+import { runCommand, terminateOnSignals, UsageError, wholeNumber } from '../support/test-command.js'
 import { type DataFile, describeFault, drawFault, FAULT_TYPES, kindOf, kindsIn } from './faults.js'
 import { type Setup, type Template, templatesIn } from './template.js'
 import { runTrial, type Trial } from './trial.js'
@@ -31,57 +32,24 @@ three, after a clean stop and after kill -9.
 
 DPS=PROGRAM in the environment tests another build.`
 
-const { values } = parseArgs({
-  options: {
-    single: { type: 'boolean' },
-    member: { type: 'boolean' },
-    random: { type: 'string' },
-    control: { type: 'string' },
-    only: { type: 'string', default: '' },
-    list: { type: 'boolean' },
-    seed: { type: 'string', default: String(randomInt(2 ** 31)) },
-    salvage: { type: 'boolean' },
-    template: { type: 'string' },
-    keep: { type: 'boolean' },
-    jobs: { type: 'string', default: '2' },
-    timeout: { type: 'string' },
-    help: { type: 'boolean' },
-  },
-})
+const OPTIONS = {
+  single: { type: 'boolean' },
+  member: { type: 'boolean' },
+  random: { type: 'string' },
+  control: { type: 'string' },
+  only: { type: 'string', default: '' },
+  list: { type: 'boolean' },
+  seed: { type: 'string', default: String(randomInt(2 ** 31)) },
+  salvage: { type: 'boolean' },
+  template: { type: 'string' },
+  keep: { type: 'boolean' },
+  jobs: { type: 'string', default: '2' },
+  timeout: { type: 'string' },
+  help: { type: 'boolean' },
+} as const
 
-function refuse(message: string): never {
-  console.error(`error: ${message}`)
-  process.exit(2)
-}
-
-function number(text: string): number {
-  return /^\d+$/.test(text) ? Number(text) : refuse(`not a number: ${text}`)
-}
-
-if (values.help) {
-  console.log(HELP)
-  process.exit(0)
-}
-if (process.platform !== 'linux') refuse('the fault matrix runs only on Linux')
-
-const seed = number(values.seed)
-const jobs = Math.max(1, number(values.jobs))
-const only = new RegExp(values.only)
-const count = values.random ?? values.control
-const setups: Setup[] = []
-if (values.single || !values.member) setups.push('single')
-if (values.member || (!values.single && count === undefined)) setups.push('member')
-
-const work = fs.mkdtempSync(join(tmpdir(), 'dps-corruption-'))
-// npm runs scripts in the root of the clone, and passes on the folder in which it was called.
-const templateRoot = values.template
-  ? resolve(process.env.INIT_CWD ?? '.', values.template)
-  : join(work, 'templates')
-let isWorkKept = false
-process.on('exit', () => {
-  if (!isWorkKept) fs.rmSync(work, { recursive: true, force: true, maxRetries: 5 })
-})
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(130))
+const parseOptions = () => parseArgs({ options: OPTIONS }).values
+type Values = ReturnType<typeof parseOptions>
 
 /**
  * Large files are chosen more often, as on a real disk, but only so much that the small ones still
@@ -95,8 +63,8 @@ function drawKind(kinds: Map<string, DataFile[]>, random: () => number): DataFil
   return tickets[between(random, 0, tickets.length - 1)]!
 }
 
-function plan(templates: Template[]): Trial[] {
-  const random = seededRandom(seed)
+function plan(values: Values, templates: Template[], count: number | undefined): Trial[] {
+  const random = seededRandom(wholeNumber(values.seed))
   const pick = <T>(items: readonly T[]) => items[between(random, 0, items.length - 1)]!
   const trials: Trial[] = []
   const add = (template: Template, victim: number, fault: Trial['fault']) => {
@@ -107,7 +75,7 @@ function plan(templates: Template[]): Trial[] {
     templates.map((each) => [each, each.peerIds.map((_, node) => kindsIn(each, node))]),
   )
   if (count !== undefined) {
-    while (trials.length < number(count)) {
+    while (trials.length < count) {
       const template = templates[trials.length % templates.length]!
       const victim = between(random, 0, template.peerIds.length - 1)
       const files = drawKind(kinds.get(template)![victim]!, random)
@@ -140,7 +108,7 @@ function nameOf({ template: { setup, stop }, fault }: Trial, index: number): str
  * The same seed gives the same fault only with the same template, whose bytes depend on keys and
  * timing.
  */
-function commandToRepeat(index: number): string {
+function commandToRepeat(values: Values, templateRoot: string, index: number): string {
   const flags = (['single', 'member', 'salvage'] as const).filter((flag) => values[flag])
   const options = (['random', 'control', 'seed', 'timeout'] as const).filter((key) => values[key])
   return [
@@ -153,41 +121,86 @@ function commandToRepeat(index: number): string {
 
 const secondsSince = (startMs: number) => `${((performance.now() - startMs) / 1000).toFixed(1)} s`
 
-console.log(`seed ${seed}, on Node.js ${process.versions.node}`)
-const templates: Template[] = []
-for (const setup of setups) {
-  const startMs = performance.now()
-  templates.push(...Object.values(await templatesIn(templateRoot, setup)))
-  console.log(`templates for ${setup}: ${secondsSince(startMs)}`)
-}
-const queue = [...plan(templates).entries()].filter(([at, trial]) => only.test(nameOf(trial, at)))
-if (queue.length === 0) refuse('no trial matches')
-const totals = { passed: 0, failed: 0 }
-
-async function runQueue(): Promise<void> {
-  for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
-    const [index, trial] = next
-    const where = trial.fault ? ` (n${trial.victim}/${describeFault(trial.fault)})` : ''
-    const title = nameOf(trial, index) + where
-    if (values.list) {
-      console.log(title)
-      continue
-    }
-    const startMs = performance.now()
-    const folder = join(work, `trial-${index + 1}`)
-    const seconds = number(values.timeout ?? (trial.template.setup === 'single' ? '20' : '90'))
-    const { failure, notes } = await runTrial(trial, folder, 1000 * seconds)
-    totals[failure ? 'failed' : 'passed']++
-    const details = [secondsSince(startMs), ...notes].join('; ')
-    const reason = failure?.replaceAll(`${folder}/`, '').replace(/\s+/g, ' ').slice(0, 600)
-    console.log(failure ? `FAIL ${title} [${details}]: ${reason}` : `ok   ${title} [${details}]`)
-    if (failure && values.keep) {
-      isWorkKept = true
-      console.log(`     kept ${folder}; repeat it with: ${commandToRepeat(index)}`)
-    } else fs.rmSync(folder, { recursive: true })
+function parsePattern(text: string): RegExp {
+  try {
+    return new RegExp(text)
+  } catch {
+    throw new UsageError(`not a regular expression: ${text}`)
   }
 }
 
-await Promise.all(Array.from({ length: jobs }, runQueue))
-if (!values.list) console.log(`${totals.passed} passed, ${totals.failed} failed`)
-process.exit(totals.failed === 0 ? 0 : 1)
+async function main(): Promise<number> {
+  const values = parseOptions()
+  if (values.help) {
+    console.log(HELP)
+    return 0
+  }
+  if (process.platform !== 'linux') throw new UsageError('the fault matrix runs only on Linux')
+
+  const seed = wholeNumber(values.seed)
+  const jobs = Math.max(1, wholeNumber(values.jobs))
+  const only = parsePattern(values.only)
+  const [count, timeout] = [values.random ?? values.control, values.timeout].map((text) =>
+    text === undefined ? undefined : wholeNumber(text),
+  )
+  const setups: Setup[] = []
+  if (values.single || !values.member) setups.push('single')
+  if (values.member || (!values.single && count === undefined)) setups.push('member')
+
+  const work = fs.mkdtempSync(join(tmpdir(), 'dps-corruption-'))
+  // npm runs scripts in the root of the clone, and passes on the folder in which it was called.
+  const templateRoot = values.template
+    ? resolve(process.env.INIT_CWD ?? '.', values.template)
+    : join(work, 'templates')
+  let isWorkKept = false
+  process.on('exit', () => {
+    if (!isWorkKept) fs.rmSync(work, { recursive: true, force: true, maxRetries: 5 })
+  })
+
+  console.log(`seed ${seed}, on Node.js ${process.versions.node}`)
+  const templates: Template[] = []
+  for (const setup of setups) {
+    const startMs = performance.now()
+    templates.push(...Object.values(await templatesIn(templateRoot, setup)))
+    console.log(`templates for ${setup}: ${secondsSince(startMs)}`)
+  }
+  const queue = [...plan(values, templates, count).entries()].filter(([at, trial]) =>
+    only.test(nameOf(trial, at)),
+  )
+  if (queue.length === 0) throw new UsageError('no trial matches')
+  const totals = { passed: 0, failed: 0 }
+
+  async function runQueue(): Promise<void> {
+    for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
+      const [index, trial] = next
+      const where = trial.fault ? ` (n${trial.victim}/${describeFault(trial.fault)})` : ''
+      const title = nameOf(trial, index) + where
+      if (values.list) {
+        console.log(title)
+        continue
+      }
+      const startMs = performance.now()
+      const folder = join(work, `trial-${index + 1}`)
+      const seconds = timeout ?? (trial.template.setup === 'single' ? 20 : 90)
+      const { failure, notes } = await runTrial(trial, folder, 1000 * seconds)
+      totals[failure ? 'failed' : 'passed']++
+      const details = [secondsSince(startMs), ...notes].join('; ')
+      const reason = failure?.replaceAll(`${folder}/`, '').replace(/\s+/g, ' ').slice(0, 600)
+      console.log(failure ? `FAIL ${title} [${details}]: ${reason}` : `ok   ${title} [${details}]`)
+      if (failure && values.keep) {
+        isWorkKept = true
+        console.log(
+          `     kept ${folder}; repeat it with: ${commandToRepeat(values, templateRoot, index)}`,
+        )
+      } else fs.rmSync(folder, { recursive: true })
+    }
+  }
+
+  // If a job throws, the others finish their current trial, which stops its nodes.
+  await Promise.all(Array.from({ length: jobs }, runQueue)).finally(() => queue.splice(0))
+  if (!values.list) console.log(`${totals.passed} passed, ${totals.failed} failed`)
+  return totals.failed === 0 ? 0 : 1
+}
+
+terminateOnSignals()
+await runCommand(main)

@@ -55,8 +55,11 @@ export async function watch(
     transferMsMost: 0,
   }
 
+  let hasFailed = false
+  const isRunning = () => !ended.aborted && !hasFailed
+
   const look = async () => {
-    while (!ended.aborted) {
+    while (isRunning()) {
       const [readyMs, honestMs] = await Promise.all([readyMsOf(target), readyMsOf(honest)])
       seen.readyMsMost = Math.max(seen.readyMsMost, readyMs)
       seen.honestReadyMsMost = Math.max(seen.honestReadyMsMost, honestMs)
@@ -74,7 +77,7 @@ export async function watch(
   }
 
   const transfer = async () => {
-    while (!ended.aborted) {
+    while (isRunning()) {
       const cid = await publish(target, randomFile(MIB))
       const startedAt = performance.now()
       await fetchTo(honest, cid, limits.transferMsMax)
@@ -86,6 +89,9 @@ export async function watch(
     }
   }
 
-  await Promise.all([look(), transfer()])
+  await Promise.all([look(), transfer()]).catch((error) => {
+    hasFailed = true
+    throw error
+  })
   return seen
 }

@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util'
 import { buildRelease, hasRelease } from '../support/earlier-release.js'
 import { hasLoopDisks } from '../support/loop-disk.js'
 import { cleanUpFile } from '../support/temp.js'
+import { runCommand, terminate, UsageError, wholeNumber } from '../support/test-command.js'
 import { Household } from './household.js'
 import { liveGenerated, liveSteps } from './life.js'
 
@@ -22,28 +23,20 @@ const HELP = `npm run lifecycle -- [options]
   --jobs N       lives at once (default: 2)
   --keep         keeps the logs of lives that pass, too`
 
-const { values } = parseArgs({
-  options: {
-    lives: { type: 'string', default: '1' },
-    seed: { type: 'string', default: String(randomInt(2 ** 30)) },
-    length: { type: 'string', default: '12' },
-    steps: { type: 'string' },
-    jobs: { type: 'string', default: '2' },
-    keep: { type: 'boolean' },
-    help: { type: 'boolean' },
-    // Set for the process of a single life.
-    logs: { type: 'string' },
-  },
-})
+const OPTIONS = {
+  lives: { type: 'string', default: '1' },
+  seed: { type: 'string', default: String(randomInt(2 ** 30)) },
+  length: { type: 'string', default: '12' },
+  steps: { type: 'string' },
+  jobs: { type: 'string', default: '2' },
+  keep: { type: 'boolean' },
+  help: { type: 'boolean' },
+  // Set for the process of a single life.
+  logs: { type: 'string' },
+} as const
 
-function refuse(message: string): never {
-  console.error(`error: ${message}`)
-  process.exit(2)
-}
-
-function number(text: string): number {
-  return /^\d+$/.test(text) ? Number(text) : refuse(`not a number: ${text}`)
-}
+const parseOptions = () => parseArgs({ options: OPTIONS }).values
+type Values = ReturnType<typeof parseOptions>
 
 function describe(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
@@ -51,7 +44,7 @@ function describe(error: unknown): string {
 }
 
 /** Runs one life in this process, prints its result, and returns whether it passed. */
-async function runLife(seed: number, logs: string): Promise<boolean> {
+async function runLife(values: Values, seed: number, logs: string): Promise<boolean> {
   const startedAtMs = Date.now()
   mkdirSync(logs)
   const home = new Household(seed, (text) => {
@@ -60,11 +53,13 @@ async function runLife(seed: number, logs: string): Promise<boolean> {
   })
   const life = values.steps
     ? liveSteps(home, values.steps)
-    : liveGenerated(home, seed, number(values.length))
+    : liveGenerated(home, seed, wholeNumber(values.length))
   const interrupted = new Promise<string>((resolve) => {
     for (const event of ['SIGINT', 'SIGTERM', 'disconnect'])
       process.on(event, () => resolve('interrupted'))
   })
+  // The listener for `disconnect` would keep this process alive.
+  process.channel?.unref()
   const failure = await Promise.race([life.then(() => undefined, describe), interrupted])
   for (const { name, node } of home.installed) writeFileSync(join(logs, `${name}.log`), node.log)
   await cleanUpFile()
@@ -76,13 +71,18 @@ async function runLife(seed: number, logs: string): Promise<boolean> {
   if (failure || values.keep) lines.push(`logs: ${logs}`)
   else rmSync(logs, { recursive: true })
   console.log(lines.join('\n').replaceAll('\n', '\n     '))
+  // A life can't be cancelled, and its next step would start nodes and mount disks again.
+  if (failure === 'interrupted') terminate('SIGTERM')
   return failure === undefined
 }
 
 /** Runs each life in a process of its own, because mounting and copying disks blocks it. */
-async function runLives(first: number, count: number): Promise<boolean> {
-  if (!hasLoopDisks()) refuse('this test needs Linux, root, loop devices, mkfs.ext4 and python3')
-  if (hasRelease('0.3.0')) await buildRelease('0.3.0')
+async function runLives(values: Values, first: number, count: number): Promise<boolean> {
+  if (!hasLoopDisks())
+    throw new UsageError('this test needs Linux, root, loop devices, mkfs.ext4 and python3')
+  const jobs = Math.max(1, wholeNumber(values.jobs))
+  const mayNeedRelease = values.steps?.includes('0.3.0') ?? true
+  if (mayNeedRelease && hasRelease('0.3.0')) await buildRelease('0.3.0')
   const logs = mkdtempSync(join(tmpdir(), 'dps-lifecycle-'))
   let [started, passed, isInterrupted] = [0, 0, false]
   // A terminal sends the signal to the lives too, which then unmount their disks.
@@ -97,15 +97,23 @@ async function runLives(first: number, count: number): Promise<boolean> {
       if (code === 0) passed++
     }
   }
-  await Promise.all(Array.from({ length: Math.max(1, number(values.jobs)) }, work))
+  await Promise.all(Array.from({ length: jobs }, work))
   console.log(`${passed} of ${count} lives passed`)
   if (passed === count && !values.keep) rmSync(logs, { recursive: true })
   return passed === count
 }
 
-if (values.help) console.log(HELP)
-else {
-  const seed = number(values.seed)
-  const run = values.logs ? runLife(seed, values.logs) : runLives(seed, number(values.lives))
-  process.exit((await run) ? 0 : 1)
-}
+await runCommand(async () => {
+  const values = parseOptions()
+  if (values.help) {
+    console.log(HELP)
+    return 0
+  }
+  const seed = wholeNumber(values.seed)
+  // Validated here so that the error is reported once, and not by every life.
+  wholeNumber(values.length)
+  const run = values.logs
+    ? runLife(values, seed, values.logs)
+    : runLives(values, seed, wholeNumber(values.lives))
+  return (await run) ? 0 : 1
+})
