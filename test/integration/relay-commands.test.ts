@@ -58,6 +58,8 @@ test('a wrong, used or revoked code gets a clear error, and changes nothing', as
   )
   expect((await anna.ok(['id'])).stdout).not.toContain('p2p-circuit')
   await anna.ok(['relay', 'add', (await relay.invite('anna')).code, '--yes'])
+  const { token } = JSON.parse((await ben.ok(['cluster', 'invite', '--json'])).stdout)
+  expect((await anna.run(['cluster', 'join', token])).stderr).toMatch(/would replace.*: 1 relay/)
   expect(await relaysOf(anna)).toMatchObject([{ connected: true }])
   expect(await relay.interrupt()).toBe(0)
   expect((await relay.run('invite')).stderr).toContain('relay serve')

@@ -1,6 +1,6 @@
 /** Lists what a node's own drive would lose if the node joined an unrelated one. */
 import { type AbortOptions, DpsError, plural } from '../../base/index.js'
-import { readAlertChannels } from '../members/index.js'
+import { readAlertChannels, readRelays } from '../members/index.js'
 import { PAST_VERSIONS_RANGE } from '../namespace/index.js'
 import type { View } from '../state-machine/index.js'
 import { listS3Keys, listTokens, listUsers } from '../users/index.js'
@@ -30,6 +30,7 @@ export async function joinLosses(
     ...counted(tokens.filter(({ share }) => share).length, 'share link'),
     ...counted(tokens.filter(({ share, device }) => !share && !device).length, 'token'),
     ...counted((await listS3Keys(view, options)).length, 'S3 key'),
+    ...counted(readRelays(view).length, 'relay'),
     ...(mail.length + webhook.length > 0 ? ['the alert settings'] : []),
   ]
   if (isImporting && losses.length === 0) return []
