@@ -11,7 +11,11 @@ import { settingsTable } from '../../src/config/config.js'
 import { allPages, filesIn, handWritten, readPage, userPages } from '../support/pages.js'
 import { ROOT } from '../support/processes.js'
 
-const WORDS_MAX = 26_000
+/**
+ * About seven minutes of reading. If a page is longer, remove repetition or split it by task. Don't
+ * compress sentences, or move what users need to the internals.
+ */
+const WORDS_MAX = 1500
 const INDEX = 'docs/README.md'
 const FENCED = /^ *```.*?^ *```$/gms
 
@@ -40,9 +44,12 @@ function exists(link: string): boolean {
   return existsSync(join(ROOT, path)) && (anchor === undefined || anchorsOf(path).includes(anchor))
 }
 
-test('user docs: the hand-written pages have at most 26,000 words, as counted by `wc -w`', () => {
-  const words = userPages().flatMap((page) => handWritten(page).match(/\S+/g) ?? [])
-  expect(words.length).toBeLessThanOrEqual(WORDS_MAX)
+test('user docs: each page has at most 1,500 hand-written words, as counted by `wc -w`', () => {
+  const counts = userPages().map((page) => ({
+    page,
+    words: handWritten(page).match(/\S+/g)?.length ?? 0,
+  }))
+  expect(counts.filter(({ words }) => words > WORDS_MAX)).toEqual([])
 })
 
 test('user docs: the index lists every page, and decisions have their own index', () => {
