@@ -59,7 +59,7 @@ export function advertisedAddrs(own: OwnAddresses, init: HostInit): string[] {
  *
  * @param bound the addresses of the listeners, with wildcards expanded
  */
-export function publishedAddrs(bound: Multiaddr[], { localIpv6 }: HostInit): Multiaddr[] {
+function publishedAddrs(bound: Multiaddr[], { localIpv6 }: HostInit): Multiaddr[] {
   if (!localIpv6) return bound
   const isIpv6 = (addr: Multiaddr) => ipOf(addr).includes(':')
   const chosen = announcedIpv6(readInterfaces()).map(({ address }) => address)
