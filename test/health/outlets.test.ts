@@ -27,6 +27,7 @@ const ARGS = {
   ...{ clusterId: 'c', rejoinHint: 'rejoin', purpose: 'work', repair: 'done', deviceId: 'd' },
   ...{ target: 'host', channel: 'mail', folder: '/f', newest: '9.0.0', label: 'blog', version: 2 },
   ...{ cid: 'zaX', wanted: 3, confirmed: 1, done: 0.5, lastMs: 0, otherDisks: [] },
+  ...{ secondHand: 1, witness: 'anna' },
   ...{
     folders: ['/f'],
     excluded: [],
@@ -116,7 +117,8 @@ test.for([...PROBLEM_KINDS])('%s reaches the outlets of its audience', async ([c
     cleanUp(() => client.close())
     const mayKnow = audience === 'admins' || [audience, 'users'].includes(kind.audience)
     const { warnings } = await client.cluster.clusterStatus({})
-    expect(codesOf(warnings).includes(code)).toBe(mayKnow && kind.serviceId !== 'safeguards')
+    const isWarning = !isAdvice || kind.serviceId === 'cluster'
+    expect(codesOf(warnings).includes(code)).toBe(mayKnow && isWarning)
     // Of the detailed outlets, limited users have only `cluster status`.
     const sees = mayKnow && audience !== 'users'
     const [{ health }, probe] = await Promise.all([client.node.status({}), get('/health', token)])
