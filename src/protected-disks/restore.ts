@@ -41,7 +41,8 @@ export async function rejoin(input: RejoinInput, options: AbortOptions): Promise
   const led = members.find((_, at) => statuses[at]!.leader && hasJoined(statuses[at]!))
   const source = led ?? (await recover(members.filter((_, at) => hasJoined(statuses[at]!))))
   const { token } = await source.client.cluster.invite({ ttlMs: INVITATION_MS }, options)
-  await cluster.join(token, options)
+  // The drive that a reinstalled machine has created is meant to be replaced, unless it has files.
+  await cluster.join(token, { ...options, force: true })
 
   async function recover(candidates: readonly RunningMember[]): Promise<RunningMember> {
     const present = [peerId, ...members.map((each) => each.peerId)]
