@@ -3,7 +3,6 @@
  * chunks with other nodes.
  */
 
-import { join } from 'node:path'
 import { type AbortOptions, type Part, systemTime } from '../base/index.js'
 import { DIGEST_BYTES, type Digest } from '../content/index.js'
 import {
@@ -267,7 +266,7 @@ function swarmOf(
     },
     { strategy },
   )
-  const seen = new SeenNames(join(settings.dataDir, 'seen-names'))
+  const seen = new SeenNames(environment.dir.paths.seenNames)
   const resolver = new NameResolver({ host, discovery, seen, log })
   const parts: Part[] = [client, discovery, resolver]
   return { discovery, client, network, reputation, offers, resolver, parts }

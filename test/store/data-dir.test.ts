@@ -197,6 +197,17 @@ test('data dir: a new directory does not reuse an identity erased by release 0.2
   expect(await readdir(path)).not.toContain('identity.key.copy')
 })
 
+test('data dir: a new one can be created after erasing one that had every kind of entry', async () => {
+  const path = tempDir()
+  const dir = await DataDir.open(path, { create: true })
+  await dir.close()
+  const { root: _, version: __, lock: ___, ...entries } = dir.paths
+  for (const entry of Object.values(entries))
+    if (!/\.(json|protected)$/.test(entry)) await mkdir(entry, { recursive: true })
+  await DataDir.erase(path, { identity: false })
+  await (await DataDir.open(path, { create: true })).close()
+})
+
 test('data dir: erasing keeps settings, the identity and other files', async () => {
   const path = tempDir()
   const dir = await DataDir.open(path, { create: true })

@@ -73,6 +73,8 @@ export interface DataDirPaths {
   audit: string
   /** Folder with the relays that this machine uses, and the households that it relays for. */
   relay: string
+  /** Folder with the newest order of each name that this node has resolved. */
+  seenNames: string
   /** Empty file that exists until the node has first listened, and allows it to pick free ports. */
   firstStart: string
   /** File with the log of a node that was started with `--background`. */
@@ -135,6 +137,7 @@ export class DataDir {
       mounts: join(root, 'mounts'),
       audit: join(root, 'audit'),
       relay: join(root, 'relay'),
+      seenNames: join(root, 'seen-names'),
       firstStart: join(root, 'first-start'),
       log: join(root, 'background.log'),
     }
@@ -284,6 +287,7 @@ export class DataDir {
         paths.vaults,
         paths.mounts,
         paths.audit,
+        paths.seenNames,
         paths.log,
         paths.api,
         PROBE_FOLDER,
