@@ -262,6 +262,9 @@ export const text = {
  */
 export function peerAddress(defaultPort: number): Shape<string> {
   const parse = (value: string) => {
+    const [, relay, target = ''] =
+      /^(.+\/tcp\/\d+\/p2p\/\w+)\/p2p-circuit\/p2p\/(\w+)$/.exec(value) ?? []
+    if (relay !== undefined) return isMultiaddr(relay) && hasPeerIdForm(target) ? value : undefined
     if (value.startsWith('/')) return isMultiaddr(value) ? value : undefined
     const withPort = isIP(value) === 6 ? `[${value}]:${defaultPort}` : `${value}:${defaultPort}`
     const { host, port } = splitHostPort(value) ?? splitHostPort(withPort) ?? {}

@@ -413,8 +413,11 @@ export interface NodeStatus {
 
 /** Changes the relays through which the drive can be reached. */
 export interface RelayControl {
-  /** @param options.dryRun only asks the relay whether it would accept the code */
-  add(code: string, options: CallOptions & { dryRun: boolean }): Promise<RelayStatus>
+  /** See `AddRelayRequest` for the options. */
+  add(
+    code: string,
+    options: CallOptions & { dryRun: boolean; credential: Uint8Array },
+  ): Promise<RelayStatus>
   /** @param relay its name or peer id */
   remove(relay: string, options: CallOptions): Promise<void>
 }

@@ -13,6 +13,7 @@ import {
   type Getter,
   type Metadata,
   RELAYS_KEY,
+  RELAYS_MAX,
   readRelays,
 } from '../metadata/index.js'
 import type { GrantFile, Host, RelayGrant, RelayStatus } from '../network/index.js'
@@ -82,19 +83,26 @@ export class DriveRelays implements Part, RelayControl {
    *
    * @throws INVALID_ARGUMENT if the code is malformed, and the errors of `RelayAttachments.check`
    */
-  async add(text: string, options: AbortOptions & { dryRun: boolean }): Promise<RelayStatus> {
+  async add(
+    text: string,
+    { dryRun, credential, ...options }: AbortOptions & { dryRun: boolean; credential: Uint8Array },
+  ): Promise<RelayStatus> {
     const { attachments, metadata } = this.#components
-    const code = decodeRelayCode(text)
+    const code = { ...decodeRelayCode(text), ...(credential.length > 0 && { credential }) }
     if (attachments === undefined) {
       throw new DpsError('FAILED_PRECONDITION', 'this node runs without a network', {
         hint: 'start it in a mode other than local_only',
       })
     }
-    const previous = readRelays(await metadata.read(options)).find(
-      ({ peerId }) => peerId === code.peerId,
-    )
+    const relays = readRelays(await metadata.read(options))
+    const previous = relays.find(({ peerId }) => peerId === code.peerId)
+    if (previous === undefined && relays.length >= RELAYS_MAX) {
+      throw new DpsError('RESOURCE_EXHAUSTED', `a drive can have at most ${RELAYS_MAX} relays`, {
+        hint: 'first remove one with: dps-node relay rm RELAY',
+      })
+    }
     await attachments.check(code, options)
-    if (options.dryRun) return attachments.statusOf(code)
+    if (dryRun) return attachments.statusOf(code)
     return attachments.redeem(code, (grant) => this.#set(code.peerId, grant, options), previous)
   }
 

@@ -10,6 +10,7 @@ import {
   withDeadline,
 } from '../base/index.js'
 import type { Dialer, PeerConnection } from '../network/index.js'
+import { relayIn, relayName } from '../parsing/index.js'
 import { ask, NodeSession, nameOf, removedError } from './session.js'
 
 /**
@@ -51,13 +52,11 @@ const NAMED_MAX = 4
  * above a direct connection to a witness, because a witness would have to fetch and forward all
  * data, and could read it.
  */
-export function rankOf(
-  { notice, relayName, node }: NodeSession,
-  nodes: readonly KnownNode[],
-): number {
+export function rankOf(session: NodeSession, nodes: readonly KnownNode[]): number {
+  const { notice, node } = session
   if (!notice.hasQuorum) return 4
   if (notice.isWitness) return 3
-  if (relayName !== undefined) return 2
+  if (session.relayName !== undefined) return 2
   return node.peerId === nodes[0]?.peerId ? 0 : 1
 }
 
@@ -98,9 +97,16 @@ export async function findNode(
   if (search.formatError !== undefined) throw search.formatError
   const named = nodes.slice(0, NAMED_MAX)
   const why = named.map((node) => `${nameOf(node)}: ${search.whyNot(node)}`).join(', ')
+  const relays = new Set(
+    nodes.flatMap(({ addrs }) => addrs.flatMap((addr) => relayIn(addr) ?? []).map(relayName)),
+  )
+  const needed =
+    relays.size > 0
+      ? `the relay ${[...relays].join(' or ')} must be running and serve the drive`
+      : 'the drive needs a relay or a public address'
   throw new DpsError('UNAVAILABLE', `the drive is unreachable (${why})`, {
     reason: 'NODE_UNREACHABLE',
-    hint: 'check your network connection and that a node is running; to connect from outside your local network, the drive needs a relay or a public address',
+    hint: `check your network connection and that a node is running; to connect from outside your local network, ${needed}`,
   })
 }
 

@@ -3,6 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { TestDevice } from '../support/devices.js'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
 import { spawnRelay } from '../support/relays.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -82,4 +83,19 @@ test('a corrupt list of relays does not prevent publishing', async () => {
   writeFileSync(file, 'not JSON')
   const { stderr } = await publishTemporarily([file, '--data-dir', dataDir])
   expect(stderr).toContain('some relays are not used')
+})
+
+test('a drive takes over the relay that its machine has added before', async () => {
+  const relay = await spawnRelay()
+  const { code, relay: name } = await relay.invite()
+  const dataDir = tempDir()
+  await new TestDevice(dataDir).ok(['relay', 'add', code, '--yes'])
+  const home = await spawnNode({ dataDir })
+  expect(await relaysOf(home)).toMatchObject([{ kind: 'publishing-relay' }])
+  await home.ok(['relay', 'add', code, '--yes'])
+  expect(await relaysOf(home)).toMatchObject([{ kind: 'relay', name, connected: true }])
+
+  const { addrs } = JSON.parse((await home.ok(['id', '--json'])).stdout)
+  const relayed = addrs.filter((addr: string) => addr.includes('p2p-circuit'))
+  await (await spawnNode({ bootstrap: relayed })).connectedTo(home)
 })

@@ -51,7 +51,7 @@ export function addRelayCommands({ act, leaf, group }: Build): void {
       )
       .option(
         '--limit <size>',
-        "the household's traffic per second, or 0 for no limit (default: 12MB)",
+        "the household's traffic per second, or 0 for no limit (default: 12MiB)",
         sizeArgument('--limit'),
       )
       .option(

@@ -4,7 +4,7 @@
  * publishers.
  */
 import { existsSync } from 'node:fs'
-import { DpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
 import { type ApiClient, hasDataDir } from '../../client/index.js'
 import type { RelayGrant, RelayStatus } from '../../network/index.js'
 import { relayName } from '../../parsing/index.js'
@@ -40,7 +40,13 @@ export const relayAdd: CliCommand = async (context, [given], options) => {
     context.noteAsIs(
       'note: paired devices learn of it when they next connect. Earlier tickets and codes do not include it',
     )
-  } else context.line(`what you publish from this machine can now be fetched through ${name}`)
+  } else {
+    context.line(`what you publish from this machine can now be fetched through ${name}`)
+    if (!context.isDevice)
+      context.noteAsIs(
+        'note: if you start a node here later, repeat this command with the same code',
+      )
+  }
   if (isConnected) return 0
   context.noteAsIs(`warning: ${problem}`)
   return EXIT_PARTIAL
@@ -51,12 +57,39 @@ type Confirm = (lines: readonly string[]) => Promise<void>
 async function addToDrive(context: CommandContext, code: string, confirm: Confirm) {
   const { signal } = context
   const { client } = await context.running()
-  const { relay } = await client.cluster.addRelay({ code, dryRun: true }, { signal })
+  const redeemed = await redeemedHere(context, code)
+  const request = { code, ...(redeemed && { credential: redeemed.credential }) }
+  const { relay } = await client.cluster.addRelay({ ...request, dryRun: true }, { signal })
   await confirm([
     `Through ${shown(relay!.name)}, anyone on the internet can connect to the drive's machines, and learn their public address. Neither they nor the relay can read your private files.`,
     ...(await exposureOf(context, client)),
   ])
-  return (await client.cluster.addRelay({ code }, { signal })).relay!
+  const added = (await client.cluster.addRelay(request, { signal })).relay!
+  // Temporary publishers use the drive's relays too.
+  await removeOwn(context, added.peerId)
+  return added
+}
+
+/** Returns the grant for which this machine has used a code before it had a drive. */
+async function redeemedHere(context: CommandContext, code: string) {
+  const own = await ownRelays(context)
+  if (own.length === 0) return undefined
+  const { householdId } = (await import('../../metadata/index.js')).decodeRelayCode(code)
+  return own.find((grant) => grant.householdId === householdId)
+}
+
+async function ownRelays(context: CommandContext): Promise<RelayGrant[]> {
+  return context.remote === undefined ? await savedRelays(context, 'own') : []
+}
+
+/** Removes a relay from this machine's own list, and returns whether it was there. */
+async function removeOwn(context: CommandContext, given: string): Promise<boolean> {
+  const own = await ownRelays(context)
+  const found = own.find((each) => given === each.peerId || given === relayName(each))
+  if (found === undefined) return false
+  const { GrantFile } = await import('../../network/index.js')
+  await new GrantFile(relayFolderOf(context), 'own').write(own.filter((each) => each !== found))
+  return true
 }
 
 /** Describes what strangers can fetch once they can connect. */
@@ -117,7 +150,7 @@ async function addToMachine(context: CommandContext, text: string, confirm: Conf
 export const relayList: CliCommand = async (context) => {
   const ofDrive = hasDrive(context) ? await driveRelays(context) : []
   const isLocal = context.remote === undefined && existsSync(relayFolderOf(context))
-  const own = isLocal ? await savedRelays(context, 'own') : []
+  const own = await ownRelays(context)
   const network = isLocal ? await import('../../network/index.js') : undefined
   const households = network ? await new network.HouseholdStore(relayFolderOf(context)).list() : []
   if (context.json) {
@@ -136,7 +169,8 @@ export const relayList: CliCommand = async (context) => {
       }),
     ]
     context.table(rows, 2)
-    if (rows.length === 0) context.note('there are no relays; see: dps-node relay --help')
+    const visible = context.remote ? ' that this token may see' : ''
+    if (rows.length === 0) context.note(`there are no relays${visible}; see: dps-node relay --help`)
   }
   return ofDrive.every(({ isConnected }) => isConnected) ? 0 : EXIT_PARTIAL
 }
@@ -146,18 +180,18 @@ async function driveRelays(context: CommandContext): Promise<readonly RelayStatu
   return (await client.node.status({}, { signal: context.signal })).relays
 }
 
-/** Runs `relay rm`: removes a relay from this machine's own list, or else from the drive. */
+/** Runs `relay rm`: removes a relay from the drive, and from this machine's own list. */
 export const relayRemove: CliCommand = async (context, [argument]) => {
   const given = String(argument)
-  const own = context.remote === undefined ? await savedRelays(context, 'own') : []
-  const found = own.find((each) => given === each.peerId || given === relayName(each))
-  if (found !== undefined) {
-    const { GrantFile } = await import('../../network/index.js')
-    await new GrantFile(relayFolderOf(context), 'own').write(own.filter((each) => each !== found))
-  } else if (hasDrive(context)) {
+  const wasOwn = await removeOwn(context, given)
+  if (hasDrive(context)) {
     const { client } = await context.running()
-    await client.cluster.removeRelay({ relay: given }, { signal: context.signal })
-  } else {
+    await client.cluster
+      .removeRelay({ relay: given }, { signal: context.signal })
+      .catch((error) => {
+        if (!wasOwn || toDpsError(error).code !== 'NOT_FOUND') throw error
+      })
+  } else if (!wasOwn) {
     throw new DpsError('NOT_FOUND', `this machine has no relay named ${shown(given)}`, {
       hint: 'list the relays with: dps-node relay ls',
     })

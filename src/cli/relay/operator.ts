@@ -12,7 +12,7 @@ import { humanBytes, localTime, shown } from '../output/format.js'
 import { READY_LINE } from '../output/ready-line.js'
 import { relayFolderOf } from './folder.js'
 
-const DEFAULT_LIMIT_BYTES = 12_000_000
+const DEFAULT_LIMIT_BYTES = 12 * 2 ** 20
 const DEFAULT_TTL_MS = 7 * DAY_MS
 const NAME = /^[\p{L}\p{N}][\p{L}\p{N}._-]{0,62}$/u
 const EXIT_IN_USE = 11

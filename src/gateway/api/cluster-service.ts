@@ -152,8 +152,8 @@ export function clusterService(
     },
     addRelay: {
       verb: 'manage',
-      run: async ({ code, dryRun }, { options }) => ({
-        relay: await relays.add(code, { ...options, dryRun }),
+      run: async ({ code, dryRun, credential }, { options }) => ({
+        relay: await relays.add(code, { ...options, dryRun, credential }),
       }),
     },
     removeRelay: {

@@ -72,7 +72,7 @@ const FOR_RELAY: typeof FOR_NODE = {
   prefix: 'dpsrelay1',
   name: 'code',
   other: 'this is not a relay code',
-  hint: 'copy the whole code, or create a new one on the relay with: dps-node relay invite',
+  hint: "copy the whole code, or ask the relay's operator for a new one",
   use: 'this is a relay code; to use it, run: dps-node relay add CODE',
 }
 const TOKEN_CHARS_MAX = 8192

@@ -30,8 +30,8 @@ import { dialRelay } from './dial.js'
 
 /** A relay, and the secrets with which the machines of a household attach to it. */
 export type RelayGrant = RelayAddress & AttachRequest
-/** The content of a code from `relay invite`. */
-export type RelayCode = Omit<RelayGrant, 'credential'>
+/** The content of a code from `relay invite`, with its credential if it was redeemed here. */
+export type RelayCode = Omit<RelayGrant, 'credential'> & Partial<RelayGrant>
 
 /** The state of this machine's connection to a relay. */
 export interface RelayStatus {
@@ -160,7 +160,7 @@ export class RelayAttachments {
         hint: 'use it on the machine that is behind the router',
       })
     }
-    const connection = await this.#ask({ ...code, credential: new Uint8Array(0) }, options)
+    const connection = await this.#ask({ credential: new Uint8Array(0), ...code }, options)
     await hangUp(connection, new DpsError('CANCELLED', 'the code has been checked'))
   }
 
@@ -177,7 +177,7 @@ export class RelayAttachments {
     save: (grant: RelayGrant | undefined) => Promise<void>,
     previous: RelayGrant | undefined,
   ): Promise<RelayStatus> {
-    await save({ ...code, credential: randomBytes(SECRET_BYTES) })
+    await save({ credential: randomBytes(SECRET_BYTES), ...code })
     const attachment = this.#attachments.get(code.peerId)
     await attachment?.worker.settled()
     if (attachment?.error?.code !== 'NOT_FOUND') return this.statusOf(code)
@@ -227,14 +227,16 @@ export class RelayAttachments {
       await stream.close({ signal })
       return verdict
     }
-    const verdict = await withDeadline(ATTACH_TIMEOUT_MS, 'it', ask, options).catch((cause) => {
-      connection?.abort(toDpsError(cause))
-      options.signal?.throwIfAborted()
-      throw new DpsError('UNAVAILABLE', `can't reach ${relay}: ${toDpsError(cause).message}`, {
-        cause,
-        hint: 'check that the relay is running, and that its port is open',
-      })
-    })
+    const verdict = await withDeadline(ATTACH_TIMEOUT_MS, 'connecting', ask, options).catch(
+      (cause) => {
+        connection?.abort(toDpsError(cause))
+        options.signal?.throwIfAborted()
+        throw new DpsError('UNAVAILABLE', `can't reach ${relay}: ${toDpsError(cause).message}`, {
+          cause,
+          hint: 'check that the relay is running, that its address is right, and that its port is open',
+        })
+      },
+    )
     if (verdict === 'accepted') return connection!
     const [code, what, hint] = REFUSALS[verdict]
     const error = new DpsError(code, `${relay} ${what}`, { hint })
