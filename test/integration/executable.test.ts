@@ -20,7 +20,9 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 const execute = promisify(execFile)
 const NOBODY = 65534
 /** All that the user finds on the PATH, if this machine has it. */
-const TOOLS = 'bash cat date fusermount3 grep install ls mkdir mktemp perl sh sleep'.split(' ')
+const TOOLS = 'bash cat date flock fusermount3 grep install ls mkdir mktemp perl sh sleep'.split(
+  ' ',
+)
 const SCRIPTS = {
   /** Starts the node as if in a terminal of its own. */
   started: `log=$(mktemp); dps-node "$@" >"$log" 2>&1 &
