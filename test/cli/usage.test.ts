@@ -121,7 +121,7 @@ describe('usage errors', () => {
     [
       'node invite',
       "unknown command 'node invite'",
-      'did you mean: dps-node cluster invite or dps-node device invite',
+      'did you mean: dps-node cluster invite or dps-node device invite or dps-node relay invite',
     ],
     [
       'node rm a --force',

@@ -4,6 +4,9 @@ import { type DpsError, shellWord } from '../../base/index.js'
 import { closestMatch } from '../../config/index.js'
 import { usageError } from '../output/errors.js'
 
+/** A hint with more loosely related commands than this points to the help instead. */
+const SUGGESTIONS_MAX = 3
+
 /**
  * Maps each of our commands to the names that other programs use for it. Within a group, a one-word
  * command refers to that group's subcommand, so `user create` suggests `user add`.
@@ -98,7 +101,7 @@ function otherHint(program: Command, known: readonly string[], given: string): s
   const about = commandsBelow(program)
     .filter((command) => command.description().toLowerCase().split(/\W+/).includes(word))
     .map((command) => `dps-node help ${pathOf(command).join(' ')}`)
-  if (about.length > 0 && about.length <= 3) return `see: ${about.join(' or ')}`
+  if (about.length > 0 && about.length <= SUGGESTIONS_MAX) return `see: ${about.join(' or ')}`
   return 'list all commands with: dps-node help all'
 }
 
@@ -129,7 +132,7 @@ function meantBy(program: Command, known: readonly string[], given: string): Com
   const choices =
     known.length === 0
       ? [[...renamed, ...anywhere], near(here), near(all)]
-      : [renamed, near(here), anywhere.length <= 2 ? anywhere : []]
+      : [renamed, near(here), anywhere.length <= SUGGESTIONS_MAX ? anywhere : []]
   return choices.find((commands) => commands.length > 0) ?? []
 }
 
