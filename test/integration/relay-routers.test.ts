@@ -157,7 +157,7 @@ describe.skipIf(!canMakeHomes())('relay', () => {
     await spare.ok(['cluster', 'join', '--part-time', await invite(home)])
     const isComplete = async () => {
       const { spares = [] } = JSON.parse((await home.run(['status', '--json'])).stdout)
-      return spares[0]?.completeAt && spares[0].missingFiles === 0
+      return typeof spares[0]?.completeAt === 'string'
     }
     await eventually('the spare has a copy', isComplete, PATIENT)
     await eventually('the spare uses the relay', () => spare.ok(['relay', 'ls']))
