@@ -5,7 +5,7 @@ import { PAST_VERSIONS_RANGE } from '../namespace/index.js'
 import type { View } from '../state-machine/index.js'
 import { listS3Keys, listTokens, listUsers } from '../users/index.js'
 
-const NAMES_MAX = 5
+const NAMES_SHOWN = 5
 
 /**
  * Describes the parts of a drive that a join can't import, such as "2 users (anna, ben)".
@@ -44,7 +44,7 @@ function counted(count: number, noun: string): string[] {
 }
 
 function named(names: readonly string[], noun: string): string[] {
-  const shown = [...names.slice(0, NAMES_MAX), ...(names.length > NAMES_MAX ? ['…'] : [])]
+  const shown = [...names.slice(0, NAMES_SHOWN), ...(names.length > NAMES_SHOWN ? ['…'] : [])]
   return counted(names.length, noun).map((text) => `${text} (${shown.join(', ')})`)
 }
 
