@@ -51,7 +51,7 @@ const PARTS = {
         'recovery',
         'publishing',
       ),
-      ...indexesOf('observability', 'store', 'vault'),
+      ...indexesOf('network', 'observability', 'store', 'vault'),
       'src/cli/api/named-target.ts',
       'src/cli/content/named-get.ts',
       'src/cli/content/older-version.ts',
