@@ -38,7 +38,12 @@ import {
 } from '../../src/gateway/index.js'
 import type { PartSizes } from '../../src/gateway/limits/budget.js'
 import { ApiServer, type ApiServerInit } from '../../src/gateway/server.js'
-import type { AuthorityControl, IpfsControl, VaultControl } from '../../src/gateway/services.js'
+import type {
+  AuthorityControl,
+  IpfsControl,
+  RelayControl,
+  VaultControl,
+} from '../../src/gateway/services.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
 import type { OpenContent } from '../../src/read/index.js'
 import { problemsOf } from '../support/problems.js'
@@ -66,6 +71,7 @@ export interface Fakes {
   pins?: Partial<PinControl>
   keptFolders?: Partial<KeptFolderControl>
   quotas?: Partial<QuotaControl>
+  relays?: Partial<RelayControl>
   scrubber?: Partial<ScrubControl>
   disks?: Partial<DiskControl>
   copiesCheck?: Partial<CopiesCheckControl>
@@ -168,7 +174,7 @@ export async function startApi(
       copiesCheck: scripted(fakes.copiesCheck),
       monitor: scripted(fakes.monitor),
       alerts: scripted(undefined),
-      relays: scripted(undefined),
+      relays: scripted(fakes.relays),
       buckets: scripted(fakes.buckets) as Buckets,
       hashes: new HashPool(),
       pathLocks: scripted(undefined),

@@ -270,6 +270,7 @@ function alike(behave: (call: Entered) => Promise<never>) {
       'quotas',
       'ipfs',
       'keptFolders',
+      'relays',
     ].map((part) => [part, service]),
   ) as Fakes
   return { fakes, entered }
