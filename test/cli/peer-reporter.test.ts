@@ -82,3 +82,11 @@ test('peer reports: each reason why a bootstrap address fails is given once for 
   expect([at(1), at(2, 'refused'), at(10 * MINUTE)].flat()).toEqual([])
   expect(at(11 * MINUTE, 'refused')).toHaveLength(1)
 })
+
+test("peer reports: a relayed peer is not said to be at its relay's address", () => {
+  const anna = peer('anna')
+  const addr = `${ADDR}/p2p/${peer('relay').peerId}/p2p-circuit/p2p/${anna.peerId}`
+  expect(new PeerReporter().report(swarm({ ...anna, addr, direction: 'inbound' }), 0)).toEqual([
+    'Peer 12D3KooWanna (anna) connected through 192.168.1.5',
+  ])
+})

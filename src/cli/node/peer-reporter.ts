@@ -6,6 +6,7 @@
  */
 import { MINUTE_MS } from '../../base/index.js'
 import type { SwarmState } from '../../node/index.js'
+import { relayIn, relayName } from '../../parsing/index.js'
 import { isDiskName } from '../api/node-names.js'
 import { count, peerPrefixes, shown } from '../output/format.js'
 
@@ -80,12 +81,7 @@ export class PeerReporter {
         changedAtMs: nowMs,
         ...this.#peers.get(peerId),
         label: name === undefined ? id : `${id} (${shown(name)})`,
-        // The port of an incoming connection is temporary, and useless for --bootstrap.
-        place: shown(
-          direction === 'inbound'
-            ? `from ${addr.split('/')[2]}`
-            : `at ${addr.replace(`/p2p/${peerId}`, '')}`,
-        ),
+        place: shown(placeOf({ peerId, addr, direction })),
       })
     }
     for (const [peerId, peer] of this.#peers) {
@@ -111,6 +107,14 @@ export class PeerReporter {
     ]
     return [parts.filter(Boolean).join(', and ')]
   }
+}
+
+function placeOf({ peerId, addr, direction }: SwarmState['peers'][number]): string {
+  const relay = relayIn(addr)
+  if (relay !== undefined) return `through ${relayName(relay)}`
+  // The port of an incoming connection is temporary, and useless for --bootstrap.
+  if (direction === 'inbound') return `from ${addr.split('/')[2]}`
+  return `at ${addr.replace(`/p2p/${peerId}`, '')}`
 }
 
 function stateOf({ changes, isConnected }: Peer): Peer['said'] {
