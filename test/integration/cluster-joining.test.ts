@@ -4,8 +4,9 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
+import { type RejoinInput, rejoin } from '../../src/protected-disks/restore.js'
 import { spawnNode } from '../support/processes.js'
-import { eventually, tempDir } from '../support/temp.js'
+import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { freePort } from '../support/test-cluster.js'
 
 const STEP_MS = 25
@@ -102,4 +103,28 @@ test('joining: a drive without files is not replaced silently either', async () 
     (await a.ok(['cluster', 'invite'])).stdout.trim(),
   ])
   expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('and: the trash') })
+})
+
+test('joining: a restore from protected disks replaces the drive that was created meanwhile', async () => {
+  const [disk, host] = await Promise.all([spawnNode(), spawnNode()])
+  await disk.ok(['put', '-', '/photo'], { input: 'photo' })
+  await host.ok(['put', '-', '/old'], { input: 'old' })
+  await host.ok(['rm', '/old'])
+  const [ofDisk, ofHost] = [disk, host].map(({ api: url, token }) => {
+    const client = new ApiClient({ url, token })
+    cleanUp(() => client.close())
+    return client.cluster
+  })
+  // The first node stands in for a protected disk, which differs only in having a host.
+  const { peerId } = disk
+  const status = { peerId, leader: peerId, members: [{ peerId, machine: host.peerId }] }
+  const cluster = { clusterStatus: async () => status, invite: () => ofDisk!.invite({}) }
+  const joinDisk = (token: string, { force = false }) => ofHost!.join({ token, force })
+  const input = {
+    cluster: { join: joinDisk },
+    peerId: host.peerId,
+    members: [{ client: { cluster } }],
+  }
+  await rejoin({ ...input, force: false } as unknown as RejoinInput, {})
+  expect((await host.ok(['cat', '/photo'])).stdout).toBe('photo')
 })
