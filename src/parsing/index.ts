@@ -8,5 +8,5 @@
  */
 export * from './circuit.js'
 export * from './ignore-patterns.js'
-export { isLoopback, networkOf, parseIp } from './ip.js'
+export { isLoopback, networkOf, parseIp, rangeOf } from './ip.js'
 export { parseXmlTree, type XmlTag } from './xml.js'

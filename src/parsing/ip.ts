@@ -24,6 +24,14 @@ export function isLoopback(address: string): boolean {
 }
 
 /**
+ * Returns the kind of IP range that a multiaddr is in, such as `loopback`. A DNS name counts as a
+ * public (`unicast`) address.
+ */
+export function rangeOf(multiaddr: string): string {
+  return parseIp(multiaddr.split('/')[2] ?? '')?.range() ?? 'unicast'
+}
+
+/**
  * Returns the key that identifies a client for rate limiting: its IPv4 address, or the /64 prefix
  * of its IPv6 address, such as `2001:db8:0:1`. A single ISP customer usually controls a whole /64.
  * Any other text is returned unchanged.

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { DAY_MS, DpsError, isAlive, startTimeOf, writeFileDurably } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import { peerAddress } from '../../config/index.js'
-import { isLoopback, parseIp, relayIn, relayName } from '../../parsing/index.js'
+import { rangeOf, relayIn, relayName } from '../../parsing/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { tilde, usageError } from '../output/errors.js'
 import { humanBytes, localTime, shown } from '../output/format.js'
@@ -166,7 +166,7 @@ async function runningNode(context: CommandContext): Promise<Serving> {
 /** Returns the direct TCP address that most callers can reach, without the peer id. */
 function bestAddress(addrs: readonly string[]): string {
   const rankOf = (addr: string) =>
-    (isLoopback(hostOf(addr)) ? 4 : isPublic(addr) ? 0 : 2) + Number(addr.startsWith('/ip6/'))
+    (rangeOf(addr) === 'loopback' ? 4 : isPublic(addr) ? 0 : 2) + Number(addr.startsWith('/ip6/'))
   const [best] = addrs
     .flatMap((addr) => relayIn(`${addr}/p2p-circuit`)?.addr ?? [])
     .sort((a, b) => rankOf(a) - rankOf(b))
@@ -188,11 +188,7 @@ function parseAddress(text: string): string {
 }
 
 function isPublic(addr: string): boolean {
-  return (parseIp(hostOf(addr))?.range() ?? 'unicast') === 'unicast'
-}
-
-function hostOf(addr: string): string {
-  return addr.split('/')[2]!
+  return rangeOf(addr) === 'unicast'
 }
 
 function freeName(taken: ReadonlySet<string>): string {

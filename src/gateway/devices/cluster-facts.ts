@@ -1,7 +1,7 @@
 /** The information that a node reports to devices about itself and its cluster. */
 import { DEVICE_ADDRS_MAX, DEVICE_NODES_MAX, type KnownNode } from '../../api-protocol/index.js'
 import type { Cluster, ClusterMembers } from '../../metadata/index.js'
-import { parseIp, relayIn } from '../../parsing/index.js'
+import { rangeOf, relayIn } from '../../parsing/index.js'
 
 export interface ClusterFactsComponents {
   cluster: Pick<Cluster, 'brief' | 'failure'>
@@ -84,12 +84,4 @@ function rankOf(addr: string): number {
 /** Returns whether a multiaddr has a loopback IP address. */
 export function isLoopbackAddr(addr: string): boolean {
   return rangeOf(addr) === 'loopback'
-}
-
-/**
- * Returns the kind of IP range that a multiaddr is in, such as `loopback`. A DNS name counts as a
- * public (`unicast`) address.
- */
-function rangeOf(addr: string): string {
-  return parseIp(addr.split('/')[2] ?? '')?.range() ?? 'unicast'
 }

@@ -1,5 +1,5 @@
 /** The hint for a node that can't reach the cluster that has invited it. */
-import { parseIp } from '../../parsing/index.js'
+import { rangeOf } from '../../parsing/index.js'
 
 const CHECK = 'check that the inviting node is running'
 
@@ -12,7 +12,6 @@ const CHECK = 'check that the inviting node is running'
 export function unreachableHint(addrs: readonly string[], peerId: string): string {
   const direct = addrs.filter((addr) => /^\/\w+\/[^/]+\/tcp\/\d+$/.test(addr)).sort()
   // A name is there because a person has announced it. The sorting puts names first, and IPv6 last.
-  const rangeOf = (addr: string) => parseIp(addr.split('/')[2]!)?.range() ?? 'unicast'
   const publicAddr = direct.find((addr) => rangeOf(addr) === 'unicast')
   const addr = publicAddr ?? direct.find((each) => rangeOf(each) !== 'loopback')
   if (addr === undefined) return `${CHECK} and reachable from this machine`

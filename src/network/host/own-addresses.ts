@@ -1,6 +1,6 @@
 /** Chooses which addresses a node listens on, and which of them it advertises to other peers. */
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
-import { isLoopback, parseIp } from '../../parsing/index.js'
+import { isLoopback, rangeOf } from '../../parsing/index.js'
 import {
   announcedIpv6,
   type InterfaceAddress,
@@ -41,7 +41,6 @@ export interface OwnAddresses {
 export function advertisedAddrs(own: OwnAddresses, init: HostInit): string[] {
   const { announced, found, relayed } = own
   const listening = publishedAddrs(own.bound, init).map(withoutPeer)
-  const rangeOf = (addr: string) => parseIp(addr.split('/')[2]!)?.range() ?? 'unicast'
   const isPrivate = (addr: string) => ['private', 'uniqueLocal'].includes(rangeOf(addr))
   const local = announced.some((addr) => rangeOf(addr) === 'unicast') ? listening : []
   const direct =
