@@ -70,6 +70,7 @@ const PARTS = {
   age: { parent: 'node', sources: ['src/vault/format/age.ts'] },
   's3-store': { parent: 'node', sources: ['src/vault/stores/s3-store.ts'] },
   webauthn: { parent: 'node', sources: ['src/gateway/access/webauthn.ts'] },
+  acme: { parent: 'node', sources: ['src/gateway/tls/acme.ts'] },
   x509: { parent: 'node', sources: ['src/gateway/tls/x509.ts'] },
 }
 
@@ -82,6 +83,8 @@ const WORKERS = {
 const REPLACEMENTS = [
   // Zod has its messages in 60 languages, which we don't use.
   [/zod[/\\]v4[/\\]locales[/\\]index\.js$/, 'export {}'],
+  // acme-client's deprecated interface, which would bring in all of node-forge.
+  [/acme-client[/\\]src[/\\]crypto[/\\]forge\.js$/, 'module.exports = {}'],
   // `classic-level` finds its compiled module beside `binding.js`, so this file must stay in its
   // package.
   [/classic-level[/\\]binding\.js$/, "module.exports = require('classic-level/binding.js')"],

@@ -58,6 +58,7 @@ const NEEDS = [
   program('the web app in a browser', 'chromium'),
   program('thumbnails of videos', 'ffmpeg'),
   program('a browser that trusts a node', 'certutil', 'libnss3-tools'),
+  program('certificates through a relay', 'pebble'),
   program('reverse proxies', 'nginx'),
   program('reverse proxies', 'caddy'),
   program('S3 and WebDAV', 'rclone'),

@@ -182,6 +182,12 @@ const TABLE: Table = {
       fallback: 20,
       shape: integer(1, 10_000),
     },
+    relayWebListen: {
+      key: 'network.relay_web_listen',
+      doc: 'HOST:PORT on which a relay listens for browsers, once a household uses a name that it was allowed. Port 443 of that name must lead here. If empty, it is port 443 of all addresses.',
+      fallback: '',
+      shape: text.hostPortOrNone,
+    },
     dialTimeoutMs: {
       key: 'network.dial_timeout',
       doc: 'Timeout for connecting to a peer, and for the handshake of an incoming connection.',

@@ -4,8 +4,8 @@
  * handling of its own.
  *
  * The main port serves both HTTP and our own client's multiplexed connections. Two more listeners
- * are optional: one for S3 only, and one for clients with a pre-shared key. Devices arrive over
- * libp2p and are handed to the main listener through `accept`. All listeners share one
+ * are optional: one for S3 only, and one for clients with a pre-shared key. Devices, and browsers
+ * that use a relay, arrive over libp2p and are handed to the main listener through `accept`. All listeners share one
  * {@link CallRunner}, one memory budget and one connection limit, so authentication, authorization,
  * fair sharing and auditing work the same way for every protocol, and a client can't evade a limit
  * by switching ports.
@@ -53,6 +53,7 @@ import { CallRunner, type ExplainFull } from './api/call-runner.js'
 import type { ApiMethod } from './api/methods.js'
 import { apiMethods, type Services } from './api/services.js'
 import { isReachableRemotely, unmapped } from './http/addresses.js'
+import type { HttpRequest } from './http/http.js'
 import { ApiListener, type ApiListenerHandlers, urlOf } from './http/listener.js'
 import { Senders, type SendersInit } from './http/senders.js'
 import { LanSwitch } from './lan-switch.js'
@@ -67,6 +68,7 @@ import { contentRoutes } from './routes/content-routes.js'
 import { guestRoutes } from './routes/guest-routes.js'
 import { HttpServer } from './routes/http-server.js'
 import { ipfsRoutes } from './routes/ipfs-routes.js'
+import { linksOnlyRoutes } from './routes/links-only.js'
 import { openIdRoutes } from './routes/openid-routes.js'
 import { pathRoutes } from './routes/path-routes.js'
 import { probeRoutes } from './routes/probe-routes.js'
@@ -325,6 +327,7 @@ export class ApiServer implements Part {
   readonly #log: Log
   readonly #host: string
   readonly #publicUrl: string | undefined
+  readonly #webAddress: Services['webAddress']
   readonly #wantedPort: number
   readonly #stopGraceMs: number
   readonly #access: AccessControl
@@ -342,6 +345,8 @@ export class ApiServer implements Part {
   readonly #unaryMethods: ReadonlyMap<string, ApiMethod>
   readonly #connectionInit: CallConnectionInit
   readonly #connections = new Set<CallConnection>()
+  /** The tunneled connections on which only share links are served. */
+  readonly #linksOnly = new WeakSet<Duplex>()
   readonly #thumbnails: Thumbnails | undefined
   readonly #captureTimes: CaptureTimes | undefined
   readonly #indexer: CaptureTimeIndexer | undefined
@@ -356,6 +361,7 @@ export class ApiServer implements Part {
     this.#stopGraceMs = init.stopGraceMs ?? 2_000
     const { token, allowedHosts, allowedOrigins, publicUrl, trustedProxies = [] } = init
     this.#publicUrl = publicUrl
+    this.#webAddress = components.webAddress
     const senders = new Senders(this.#log, init)
     const { sessions, people } = components
     this.#sessions = sessions
@@ -484,11 +490,25 @@ export class ApiServer implements Part {
         ],
       },
     )
-    const http = new HttpServer(
+    const guests = guestRoutes({
+      principals,
+      people,
+      passwords,
+      namespace,
+      transfer,
+      staleReads,
+      sendPath: paths[0]!.handler,
+      sendThumbnail: thumbnails[0]!.handler,
+      timelines,
+    })
+    const serving = { access: this.#access, runner: this.#runner, senders, connections }
+    const forLinks = new HttpServer(
+      { ...serving, routes: linksOnlyRoutes(guests, init.webDir) },
+      this.#connectionInit,
+    )
+    const forAll = new HttpServer(
       {
-        access: this.#access,
-        runner: this.#runner,
-        senders,
+        ...serving,
         routes: new Routes(
           [
             ...probeRoutes(components),
@@ -508,17 +528,7 @@ export class ApiServer implements Part {
             ...ipfsRoutes(components.ipfs, transfer),
             ...adminRoutes(components.monitor),
             ...paths,
-            ...guestRoutes({
-              principals,
-              people,
-              passwords,
-              namespace,
-              transfer,
-              staleReads,
-              sendPath: paths[0]!.handler,
-              sendThumbnail: thumbnails[0]!.handler,
-              timelines,
-            }),
+            ...guests,
             ...thumbnails,
             timelineRoute(timelines),
             captureTimeRoute({ namespace, captureTimes: this.#captureTimes }),
@@ -537,7 +547,6 @@ export class ApiServer implements Part {
           webAppRoute(this.#access, init.webDir, init.commandForm),
           s3,
         ),
-        connections,
       },
       this.#connectionInit,
     )
@@ -546,16 +555,21 @@ export class ApiServer implements Part {
       plainHttpFrom: [...trustedProxies, ...(init.plainHttpFrom ?? [])],
     }
     if (init.s3Address !== undefined) {
-      const parts = { access: this.#access, runner: this.#runner, senders, connections, s3 }
       const plainHttpFrom = [...trustedProxies, ...(init.s3PlainHttpFrom ?? [])]
-      this.#s3 = new S3Listener(parts, { ...listening, ...init.s3Address, plainHttpFrom })
+      this.#s3 = new S3Listener(
+        { ...serving, s3 },
+        { ...listening, ...init.s3Address, plainHttpFrom },
+      )
     }
+    const httpFor = ({ socket }: HttpRequest) => (this.#linksOnly.has(socket) ? forLinks : forAll)
     const handlers: ApiListenerHandlers = {
       connection: (socket) => connections.add(socket),
-      request: (request, response) => http.handle(request, response),
+      request: (request, response) => httpFor(request).handle(request, response),
       checkContinue: (request, response) =>
-        http.handle(request, response, () => (response as ServerResponse).writeContinue()),
-      calls: (socket) => this.#connect(socket),
+        httpFor(request).handle(request, response, () =>
+          (response as ServerResponse).writeContinue(),
+        ),
+      calls: (socket) => (this.#linksOnly.has(socket) ? socket.destroy() : this.#connect(socket)),
     }
     const admits = (address: string) => this.#lan.admits(address)
     this.#listener = new ApiListener(handlers, { ...listening, admits })
@@ -647,11 +661,20 @@ export class ApiServer implements Part {
     if (url !== undefined) return { url, ca: '', otherUrls: [], isPublicUrl: true, isLan }
     const only = host === '0.0.0.0' || host === '::' ? undefined : host
     const address = isOpen ? this.#certificates?.address(this.port, only) : undefined
-    return address && { ...address, isPublicUrl: false, isLan }
+    if (address !== undefined) return { ...address, isPublicUrl: false, isLan }
+    const web = this.#webAddress.status()
+    return web?.allowsLogin
+      ? { url: web.url, ca: '', otherUrls: [], isPublicUrl: true, isLan }
+      : undefined
   }
 
-  /** Serves a device's tunneled connection. See {@link ApiListener.accept}. */
-  accept(socket: Duplex, from: string): void {
+  /**
+   * Serves a tunneled connection. See {@link ApiListener.accept}.
+   *
+   * @param options.allowsLogin if false, only share links are served on it
+   */
+  accept(socket: Duplex, from: string, { allowsLogin }: { allowsLogin: boolean }): void {
+    if (!allowsLogin) this.#linksOnly.add(socket)
     this.#listener.accept(socket, from)
   }
 

@@ -409,6 +409,33 @@ export interface NodeStatus {
   reachability?: { reachable?: boolean; detail: string; router: string }
   /** The drive's relays. Omitted for callers with a scope. */
   relays?: RelayStatus[]
+  /** The drive's web address. Omitted if it has none, and for callers with a scope. */
+  web?: WebStatus | undefined
+}
+
+/** The address at which browsers reach the drive through its relays. See `WebAddress` in the API. */
+export interface WebStatus {
+  url: string
+  allowsLogin: boolean
+  otherMember: string
+  isServing: boolean
+  expiresAtMs: number
+  problem: string
+  hint: string
+}
+
+/** See `SetWebAddressRequest`. */
+export interface WebRequest {
+  name: string
+  allowsLogin: boolean
+  acmeUrl: string
+  dryRun: boolean
+}
+
+/** Reads and changes the drive's web address. */
+export interface WebControl {
+  status(): WebStatus | undefined
+  set(request: WebRequest, options: CallOptions): Promise<WebStatus | undefined>
 }
 
 /** Changes the relays through which the drive can be reached. */

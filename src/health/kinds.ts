@@ -1100,6 +1100,28 @@ const KINDS = {
     hint: ({ subject, cause }) =>
       `${cause.hint ?? 'check the relay'}; if you no longer need it, run: dps-node relay rm ${shellWord(subject)}`,
   }),
+  'web-name-refused': node<Caused & { subject: string }>({
+    summary: "No relay passes browsers on to the drive's web address.",
+    title: "The web address doesn't work",
+    serviceId: 'web-address',
+    id: 'CODE/SUBJECT/MACHINE',
+    delayMs: 15 * MINUTE_MS,
+    action: 'review',
+    message: ({ subject, cause }) => `${cause.message}, so links to ${subject} don't work`,
+    hint: ({ cause }) =>
+      `${cause.hint ?? 'check the relay'}; if you no longer need the address, run: dps-node relay web off`,
+  }),
+  'web-certificate-failing': node<Caused & { subject: string; leftMs: number }>({
+    summary: "The certificate of the drive's web address can't be obtained or renewed.",
+    title: "The web address's certificate is missing or not renewed",
+    serviceId: 'web-address',
+    id: 'CODE/SUBJECT/MACHINE',
+    delayMs: HOUR_MS,
+    action: 'review',
+    message: ({ subject, cause, leftMs }) =>
+      `links to ${subject} ${leftMs > 0 ? `stop working in ${roughly(leftMs)}` : "don't work"}: ${cause.message}`,
+    hint: ({ cause }) => cause.hint ?? 'check the relay',
+  }),
   'alerts-undeliverable': node<Caused & { target: string }>({
     summary: 'The mail server or the webhook does not accept notifications.',
     title: "Alerts can't be sent",

@@ -190,6 +190,7 @@ export {
   readCluster,
   readNode,
   readRelays,
+  readWebAddress,
   runsOnOneMachine,
   type SpaceUse,
   TOKEN_ADDRS_MAX,

@@ -14,7 +14,8 @@
  * - `NetworkMonitor` detects dead connections and changes of the machine's addresses, and
  *   `Neighbours` finds peers with mDNS.
  * - `PeerStreams` chooses the connection on which each stream is opened.
- * - `RelayAttachments` and `HouseholdRelay` are the two ends of a household's connection to a relay.
+ * - `RelayAttachments` and `HouseholdRelay` are the two ends of a household's connection to a relay,
+ *   and `WebClaims` and `WebRelay` pass browsers through it.
  *
  * Invariants:
  * - `#facts` has an entry for a peer exactly while that peer is connected.
@@ -80,6 +81,8 @@ import { PeerStreams } from './peer-streams.js'
 import { RelayAttachments } from './relay/attachments.js'
 import { HouseholdStore } from './relay/household-store.js'
 import { HouseholdRelay } from './relay/households.js'
+import { WebClaims } from './relay/web-claims.js'
+import { WebRelay } from './relay/web-relay.js'
 import { PEER_ADDRS_MAX } from './workarounds/peer-store.js'
 
 type HandleOptions = Parameters<StreamOpener['handle']>[2]
@@ -102,6 +105,9 @@ export class Host implements Part, StreamOpener {
   readonly peerId: string
   /** The relays at which this host can be reached. Use it only while the host is running. */
   readonly relays: RelayAttachments
+  /** The browsers that those relays pass on to this host. */
+  readonly web: WebClaims
+  readonly #webRelay: WebRelay | undefined
   readonly #parts: HostComponents
   readonly #init: HostInit
   readonly #log: Log
@@ -168,12 +174,14 @@ export class Host implements Part, StreamOpener {
       peerId: components.identity.peerId,
       connector: () => this.libp2p.services.connector,
       onChange: () => this.#background.run(this.#storeOwnAddresses()),
+      onAttached: () => this.web.retryNow(),
       log: this.#log,
     })
-    const { relayFolder } = components
-    const households = relayFolder
-      ? new HouseholdRelay(new HouseholdStore(relayFolder), this.#log)
-      : undefined
+    this.web = new WebClaims(this.relays, this.#log)
+    const store = components.relayFolder ? new HouseholdStore(components.relayFolder) : undefined
+    const households = store && new HouseholdRelay(store, this.#log)
+    this.#webRelay =
+      households && new WebRelay({ households, store, log: this.#log }, init.relayWebListen)
     this.#streams = new PeerStreams({
       households,
       attachments: this.relays,
@@ -265,6 +273,7 @@ export class Host implements Part, StreamOpener {
       this.#monitor.start(this.#node)
       this.#listenToNode(this.#node)
       await this.#streams.serve(this.#node)
+      await Promise.all([this.web.serve(this.#node), this.#webRelay?.serve(this.#node)])
       this.#reachability = await this.#serveTraversal()
       for (const [protocol, { listener, options }] of this.#handlers) {
         await this.#register(protocol, listener, options)
@@ -305,6 +314,7 @@ export class Host implements Part, StreamOpener {
     this.#monitor.stop()
     clearInterval(this.#renewing)
     try {
+      await Promise.all([this.web.use(undefined), this.#webRelay?.stop()])
       await this.relays.use([])
       await Promise.all([this.#neighbours?.stop(), this.#reachability?.stop(), this.#node?.stop()])
     } finally {

@@ -63,6 +63,7 @@ import type { SwarmNetwork } from '../read/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import type { DriveRelays } from './relays.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
+import type { DriveWeb } from './web-address.js'
 
 /** Default number of pings, which are sent sequentially as in ping(8). */
 const PING_COUNT = 4
@@ -90,6 +91,7 @@ const COUNT_WAIT_MS = 1_000
 export interface ControlComponents {
   host: Host | undefined
   relays: Pick<DriveRelays, 'list'>
+  webAddress: Pick<DriveWeb, 'status'>
   discovery: Discovery | undefined
   swarm: Pick<SwarmNetwork, 'noteTicket'> | undefined
   resolver: Pick<NameResolver, 'resolve'> | undefined
@@ -265,7 +267,10 @@ export class Control implements NodeControl {
       ...(space && { space, spaceAgeMs: this.#components.space.meter.ageMs }),
       ...(freeBytes !== undefined && { freeBytes }),
       ...(reachability && { reachability }),
-      ...(scope === undefined && { relays: this.#components.relays.list() }),
+      ...(scope === undefined && {
+        relays: this.#components.relays.list(),
+        web: this.#components.webAddress.status(),
+      }),
     }
   }
 

@@ -2,10 +2,12 @@
 import { randomBytes } from 'node:crypto'
 import { rm, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import { type Clock, type Part, renamePath, systemTimers } from '../base/index.js'
+import type { Duplex } from 'node:stream'
+import { type Clock, type Part, renamePath, systemClock, systemTimers } from '../base/index.js'
 import { parseCid } from '../content/index.js'
 import { bucketCreator } from '../drive/index.js'
 import {
+  type ApiServer,
   BrowserSessions,
   type CallOptions,
   ClusterFacts,
@@ -28,6 +30,7 @@ import { DriveRelays } from './relays.js'
 import { retireDisk } from './retire-disk.js'
 import { nodeNameOf, splitHostPort } from './settings.js'
 import type { Storage } from './storage.js'
+import { DriveWeb } from './web-address.js'
 
 export interface GatewayPlaneInit {
   storage: Storage
@@ -62,10 +65,24 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     onChange: () => cluster.networkUp(),
     log,
   })
+  const webAddress = new DriveWeb({
+    peerId,
+    claims: settings.diskOf ? undefined : host?.web,
+    metadata: metadataParts.metadata,
+    members: metadataParts.members,
+    state: metadataParts.state,
+    serve: (...args) => api.accept(...args),
+    table: tableOf(environment, 'tls'),
+    // The authority and browsers judge a certificate by the real time, and not by the cluster's.
+    clock: systemClock,
+    log,
+  })
+  durability.problems.local.register(() => webAddress.facts())
   const control = new Control(
     {
       host,
       relays,
+      webAddress,
       discovery,
       swarm: data.swarm,
       resolver: data.resolver,
@@ -125,6 +142,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     problems: durability.problems,
     cluster,
     relays,
+    webAddress,
     rollbacks: metadataParts.rollbacks,
     recovery: new RunningRecovery(
       {
@@ -237,7 +255,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     settings.offline || sharedKey === '' ? undefined : splitHostPort(sharedKeyListen)
   const { issuer, clientId, clientSecret, claim } = settings.openid
   const spans = await spanExporterOf(environment)
-  const api = new Server(
+  const api: ApiServer = new Server(
     {
       ...services,
       ...(spans && { spans }),
@@ -300,9 +318,9 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
   )
   const parts: Part[] = [...(spans ? [spans] : []), configuredBuckets, sessions, logins, audit, api]
   if (host !== undefined) {
-    const serve = api.accept.bind(api)
+    const serve = (socket: Duplex, from: string) => api.accept(socket, from, { allowsLogin: true })
     parts.push(new DeviceGate({ host, people, facts, contacts, serve, clock, log }))
-    if (settings.diskOf === undefined) parts.push(relays)
+    if (settings.diskOf === undefined) parts.push(relays, webAddress)
   }
   if (!settings.offline) {
     parts.push(apiFile(dir.paths.api, () => ({ url: api.url, token, instanceId })))

@@ -56,7 +56,7 @@ import { gatewayPlane } from './gateway.js'
 import { metadataPlane } from './metadata.js'
 import { watchPool } from './pool-watch.js'
 import { registerProblemSources } from './problems.js'
-import type { NodeSettings } from './settings.js'
+import { type NodeSettings, splitHostPort } from './settings.js'
 import { type Storage, storageOf } from './storage.js'
 
 /** How long a vault's pack tables are kept after a recovery, for a person to approve its plan. */
@@ -405,6 +405,7 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
       listen: network.listen,
       localIpv6: network.isDefaultListen === true && settings.node.mode !== 'cloud',
       announce: network.announce,
+      relayWebListen: splitHostPort(network.relayWebListen),
       bootstrap: network.bootstrap,
       mdns: network.mdns && settings.node.mode !== 'cloud',
       ...(settings.node.mode === 'cloud' && { reachability }),

@@ -99,6 +99,8 @@ export interface NodeSettings {
     upnp: boolean
     maxConnections: number
     maxPendingInbound: number
+    /** HOST:PORT on which a relay listens for browsers, or empty for port 443. */
+    relayWebListen: string
     /** Maximum number of new connections per second from one address. */
     inboundPerSecond: number
     dialTimeoutMs: number

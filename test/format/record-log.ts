@@ -148,7 +148,10 @@ async function members({ run }: Recorder): Promise<void> {
   const secrets = { secret: new Uint8Array(32).fill(1), credential: new Uint8Array(32).fill(2) }
   const relay = { peerId: A, addr: '/dns/relay.example.org/tcp/4101', householdId: 'a', ...secrets }
   await run({ type: 'setRelay', peerId: A, relay })
+  const web = { name: 'drive.example.org', allowsLogin: true, acmeUrl: 'https://ca.example/dir' }
+  await run({ type: 'setWebAddress', web: { ...web, peerId: A } })
   await run({ type: 'setRelay', peerId: A })
+  await run({ type: 'setWebAddress' })
 }
 
 async function files(log: Recorder): Promise<void> {

@@ -43,6 +43,7 @@ import type {
   IpfsControl,
   RelayControl,
   VaultControl,
+  WebControl,
 } from '../../src/gateway/services.js'
 import { type Log, Metrics, silentLog } from '../../src/observability/index.js'
 import type { OpenContent } from '../../src/read/index.js'
@@ -72,6 +73,7 @@ export interface Fakes {
   keptFolders?: Partial<KeptFolderControl>
   quotas?: Partial<QuotaControl>
   relays?: Partial<RelayControl>
+  webAddress?: Partial<WebControl>
   scrubber?: Partial<ScrubControl>
   disks?: Partial<DiskControl>
   copiesCheck?: Partial<CopiesCheckControl>
@@ -175,6 +177,7 @@ export async function startApi(
       monitor: scripted(fakes.monitor),
       alerts: scripted(undefined),
       relays: scripted(fakes.relays),
+      webAddress: scripted({ status: () => undefined, ...fakes.webAddress }),
       buckets: scripted(fakes.buckets) as Buckets,
       hashes: new HashPool(),
       pathLocks: scripted(undefined),

@@ -1,18 +1,16 @@
 // @module-tag full
 /** Another machine, as a network namespace, uses the API of a node. */
-import { execFile, execFileSync, spawnSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
 import { promisify } from 'node:util'
-import { chromium } from 'playwright-core'
 import { expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
+import { browserOn, hasBrowser, hasCertutil, trusting } from '../web/browser.js'
 
-const CHROMIUM = '/usr/bin/chromium'
 const run = promisify(execFile)
 const NAME = `dps-other-${process.pid}`
 const [HERE, THERE] = ['10.213.7.1', '10.213.7.2']
@@ -98,23 +96,12 @@ test.skipIf(!hasNamespaces())(
     const stranger = there(process.execPath, ['bin/dps-node.cjs', 'ls', '/shared'], wrong)
     await expect(stranger).rejects.toThrow(/not issued by the certificate authority in DPS_CA/)
 
-    if (!existsSync(CHROMIUM) || spawnSync('certutil', ['-h']).error !== undefined) {
-      skip('its end needs chromium and certutil')
-    }
+    if (!hasBrowser || !hasCertutil) skip('its end needs chromium and certutil')
     // The other machine trusts the cluster, as the page that `#trust` shows explains.
-    const home = tempDir()
-    const store = `sql:${join(home, '.pki/nssdb')}`
-    await mkdir(join(home, '.pki/nssdb'), { recursive: true })
-    await run('certutil', ['-N', '--empty-password', '-d', store])
-    await run('certutil', ['-A', '-d', store, '-n', 'dps', '-t', 'C,,', '-i', trusted])
-    const starter = join(home, 'chromium')
-    const script = `#!/bin/sh\nexport HOME=${home}\nexec ip netns exec ${NAME} ${CHROMIUM} "$@"\n`
-    await writeFile(starter, script, { mode: 0o755 })
+    const browser = await browserOn([...trusting(trusted), 'ip', 'netns', 'exec', NAME])
     const { password } = JSON.parse(
       (await node.ok(['user', 'add', 'mira', '--path', '/', '--json'])).stdout,
     )
-    const browser = await chromium.launch({ executablePath: starter, args: ['--no-sandbox'] })
-    cleanUp(() => browser.close())
     const page = await browser.newPage()
     await page.goto(url)
     await page.getByLabel('Name').fill('mira')

@@ -1,12 +1,12 @@
 /** When a relay is short of circuits or memory, whoever uses the most loses some. */
-import type { Connection, Stream, StreamHandler } from '@libp2p/interface'
+import type { Connection, StreamHandler } from '@libp2p/interface'
 import { streamPair } from '@libp2p/utils'
 import { multiaddr } from '@multiformats/multiaddr'
 import { expect, test } from 'vitest'
 import { messagesOf } from '../../src/network/frames/messages.js'
 import { HouseholdStore } from '../../src/network/index.js'
 import { decodeVerdict, encodeAttach } from '../../src/network/relay/attach-codec.js'
-import { HouseholdRelay } from '../../src/network/relay/households.js'
+import { type HouseholdCircuit, HouseholdRelay } from '../../src/network/relay/households.js'
 import { silentLog } from '../../src/observability/index.js'
 import { MIB } from '../support/data.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -37,16 +37,13 @@ async function relayFor(...names: string[]) {
     expect(decodeVerdict(await messages.read())).toBe('accepted')
   }
   return (target: string, ip: string, readBufferLength = 0) => {
-    const stream = Object.assign(new EventTarget(), {
-      ...{ readBufferLength, writeBufferLength: 0, isCut: false },
-      abort() {
-        stream.isCut = true
-        stream.dispatchEvent(new Event('close'))
-      },
-    })
-    expect(relay.admit(stream as unknown as Stream, connectionFrom(ip), target)).toBeTypeOf(
-      'object',
-    )
+    const abort = () => {
+      stream.isCut = true
+      circuit.release()
+    }
+    const stream = { readBufferLength, writeBufferLength: 0, isCut: false, abort }
+    const circuit = relay.admit(stream, ip, target) as HouseholdCircuit
+    expect(circuit).toBeTypeOf('object')
     return stream
   }
 }

@@ -101,6 +101,7 @@ test('node: only stored content is announced', async () => {
     {
       host: undefined,
       relays: { list: () => [] },
+      webAddress: { status: () => undefined },
       reputation: undefined,
       swarm: undefined,
       resolver: undefined,

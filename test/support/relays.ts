@@ -5,7 +5,7 @@ import { spawnTemporary } from './temporary-peers.js'
 import { freePort } from './test-cluster.js'
 
 /** Starts `relay serve`, and resolves when it is ready. */
-export async function spawnRelay(options: Pick<RunOptions, 'prefix'> = {}) {
+export async function spawnRelay(options: Pick<RunOptions, 'prefix' | 'env'> = {}) {
   const dataDir = tempDir('dps-relay-')
   const listen = options.prefix ? '/ip4/0.0.0.0/tcp/4101' : `/ip4/127.0.0.1/tcp/${await freePort()}`
   const words = ['relay', 'serve', '--json', '--listen', listen, '--data-dir', dataDir]
@@ -17,6 +17,7 @@ export async function spawnRelay(options: Pick<RunOptions, 'prefix'> = {}) {
   const run = (...args: string[]) => runCli(['relay', ...args, '--data-dir', dataDir], options)
   return Object.assign(running, {
     dataDir,
+    listen,
     run,
     /** Returns a code, and the relay's name. */
     async invite(...args: string[]) {

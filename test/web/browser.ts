@@ -1,5 +1,6 @@
 /** A browser for tests: Debian's Chromium. */
-import { existsSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import axe, { type AxeResults } from 'axe-core'
 import {
@@ -39,14 +40,30 @@ let browser: Promise<Browser> | undefined
  * Starts a browser on another host, until the test ends.
  *
  * @param prefix see `Hosts.prefix`
+ * @param args more flags for Chromium
  */
-export async function browserOn(prefix: readonly string[]): Promise<Browser> {
+export async function browserOn(prefix: readonly string[], args: string[] = []): Promise<Browser> {
   const executablePath = join(tempDir(), 'chromium')
   const script = `#!/bin/sh\nexec ${prefix.join(' ')} ${CHROMIUM} "$@"\n`
   writeFileSync(executablePath, script, { mode: 0o755 })
-  const started = await chromium.launch({ executablePath, args: [...ARGS, '--no-proxy-server'] })
+  const started = await chromium.launch({
+    executablePath,
+    args: [...ARGS, ...args, '--no-proxy-server'],
+  })
   cleanUp(() => started.close())
   return started
+}
+
+export const hasCertutil = spawnSync('certutil', ['-h']).error === undefined
+
+/** Returns the prefix for a browser that trusts the certificate authority in a PEM file. */
+export function trusting(file: string): string[] {
+  const home = tempDir()
+  mkdirSync(join(home, '.pki/nssdb'), { recursive: true })
+  const store = `sql:${join(home, '.pki/nssdb')}`
+  execFileSync('certutil', ['-N', '--empty-password', '-d', store])
+  execFileSync('certutil', ['-A', '-d', store, '-n', 'test', '-t', 'C,,', '-i', file])
+  return ['env', `HOME=${home}`]
 }
 
 /** A page with its own cookies, which fails the test for every error that the app causes. */

@@ -6,7 +6,7 @@ import { openSession } from './api/session'
 import { linkInAddress } from './api/share'
 import { AppLogin } from './pages/app-login'
 import { Home } from './pages/home'
-import { Login, Unreachable } from './pages/login'
+import { LinksOnly, Login, Unreachable } from './pages/login'
 import { Share } from './pages/share'
 import { Trust } from './pages/trust'
 import { resumeEditing } from './state/editing'
@@ -21,7 +21,7 @@ import { driveOf, linkOf } from './state/uploads/destination'
 const link = linkInAddress()
 if (link !== undefined) openTransfers(linkOf(link))
 
-type State = 'opening' | 'open' | 'closed' | 'away' | 'cut off'
+type State = 'opening' | 'open' | 'closed' | 'away' | 'cut off' | 'links only'
 
 /** The login attempt. It runs once per page load, because the code in the URL is single-use. */
 const session = openSession().then(loadPerson)
@@ -30,6 +30,7 @@ session.catch(() => {})
 
 function stateAfter(error: unknown): State {
   if (!(error instanceof ApiError) || error.code === 'offline') return 'away'
+  if (error.code === 'unimplemented') return 'links only'
   return error.code === 'unavailable' ? 'cut off' : 'closed'
 }
 
@@ -68,6 +69,7 @@ export function App() {
     return followLogin()
   }, [state])
   if (link !== undefined) return <Share link={link} />
+  if (state === 'links only') return <LinksOnly />
   if (isTrust) return <Trust />
   if (state === 'opening') return null
   if (hasEnded) return <Login endedFor={person.value.user} onLogin={continueAfterLogin} />

@@ -13,7 +13,7 @@ import { hasUnknownSize } from '../output/disk-size.js'
 import { EXIT_PARTIAL, tilde } from '../output/errors.js'
 import { columns, count, grouped, humanBytes, humanTime, shown } from '../output/format.js'
 import { publicJson, rightsOf } from '../output/public-buckets.js'
-import { relayJson, relayState } from '../output/relays.js'
+import { relayJson, relayState, webJson, webState } from '../output/relays.js'
 import { skippedField } from '../output/skipped-disks.js'
 import { showPairs } from '../sync/rows.js'
 import { overflowText, summaryJson, summaryText } from '../vault/status.js'
@@ -116,6 +116,7 @@ function statusJson(answer: StatusResponse): Record<string, unknown> {
     ...(answer.spares.length > 0 && { spares: answer.spares.map(spareJson) }),
     ...(answer.reachability && { reachability: reachabilityJson(answer.reachability) }),
     ...(answer.relays.length > 0 && { relays: answer.relays.map(relayJson) }),
+    ...(answer.web && { web: webJson(answer.web) }),
     ...skippedField(answer),
     instanceId: answer.instanceId,
   }
@@ -229,6 +230,7 @@ function statusScreen(context: CommandContext, answer: StatusResponse): void {
     if (router !== '') row('Router', shown(router))
   }
   for (const relay of answer.relays) row('Relay', `${shown(relay.name)}  ${relayState(relay)}`)
+  if (answer.web) row('Web', `${shown(answer.web.url)}  ${webState(answer.web)}`)
   if (answer.online) row('Peers', peersLine(answer))
   for (const disk of answer.disks) {
     const skipped = answer.skippedDisks.find(({ path }) => path === disk.path)

@@ -13,13 +13,33 @@ export function addRelayCommands({ act, leaf, group }: Build): void {
     leaf(relay, usage, doc, `relay ${example}`)
   const home = async () => await import('../relay/home.js')
   const operator = async () => await import('../relay/operator.js')
+  const withWebOptions = (command: ReturnType<typeof add>) =>
+    command
+      .option(
+        '--login',
+        'also serve the login, S3 and WebDAV to browsers, and not only share links',
+      )
+      .option('--acme <url>', "the certificate authority's ACME directory (default: Let's Encrypt)")
+      .option('--yes', "don't ask for confirmation")
   act(
-    add(
-      'add <code>',
-      'let devices, members and holders of tickets connect through a relay; "-" reads the code from stdin',
-      'add dpsrelay1…',
-    ).option('--yes', "don't ask for confirmation"),
+    withWebOptions(
+      add(
+        'add <code>',
+        'let devices, members and holders of tickets connect through a relay; "-" reads the code from stdin',
+        'add dpsrelay1…',
+      ).option('--web <name>', 'also let browsers open share links at this DNS name'),
+    ),
     async () => (await home()).relayAdd,
+  )
+  act(
+    withWebOptions(
+      add(
+        'web <name>',
+        'let browsers open share links at a DNS name of the relay; "off" stops that',
+        'web drive.example.org',
+      ),
+    ),
+    async () => (await import('../relay/web.js')).relayWeb,
   )
   act(
     add('ls', 'list the relays in use, and the households that this machine relays for', 'ls'),
@@ -58,8 +78,17 @@ export function addRelayCommands({ act, leaf, group }: Build): void {
         '--ttl <duration>',
         'how long the code is valid (default: 7d)',
         durationArgument('--ttl'),
-      ),
+      )
+      .option('--web <name>', 'allow the household to serve browsers at this DNS name'),
     async () => (await operator()).relayInvite,
+  )
+  act(
+    add(
+      'allow <household> <name>',
+      'allow a household to serve browsers at a DNS name; "none" withdraws that',
+      'allow anna drive.example.org',
+    ),
+    async () => (await operator()).relayAllow,
   )
   act(
     add('revoke <name>', 'stop relaying for a household, or cancel its code', 'revoke anna'),

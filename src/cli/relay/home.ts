@@ -6,31 +6,34 @@
 import { existsSync } from 'node:fs'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { type ApiClient, hasDataDir } from '../../client/index.js'
-import type { RelayGrant, RelayStatus } from '../../network/index.js'
+import type { RelayGrant } from '../../network/index.js'
 import { relayName } from '../../parsing/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
-import { EXIT_PARTIAL } from '../output/errors.js'
-import { count, humanBytes, localTime, shown } from '../output/format.js'
-import { relayJson, relayState } from '../output/relays.js'
-import { firstLine, isConfirmed } from '../questions.js'
+import { EXIT_PARTIAL, usageError } from '../output/errors.js'
+import { humanBytes, localTime, shown } from '../output/format.js'
+import { relayJson, relayState, webJson, webState } from '../output/relays.js'
+import { firstLine } from '../questions.js'
+import { type Confirm, confirming, listed } from './consent.js'
 import { relayFolderOf, savedRelays } from './folder.js'
-
-/** Maximum number of publications that are listed before the question. */
-const LISTED_MAX = 20
+import { setWebAddress, webCommand, webExposure, webRequestOf } from './web.js'
 
 const hasDrive = (context: CommandContext) =>
   context.remote !== undefined || (!context.isDevice && hasDataDir(context.settings.dataDir))
 
 /** Runs `relay add`: checks a code, says what becomes reachable, asks, and redeems the code. */
 export const relayAdd: CliCommand = async (context, [given], options) => {
-  const code = given === '-' ? await firstLine(context) : String(given)
-  const confirm = async (lines: readonly string[]) => {
-    for (const line of lines) context.noteAsIs(line)
-    if (options.yes === true || (await isConfirmed(context, 'continue?'))) return
-    throw new DpsError('FAILED_PRECONDITION', 'the relay was not added', {
-      hint: 'nothing was changed, and the code is still valid; continue with: --yes',
+  if (options.web === undefined && (options.login ?? options.acme) !== undefined)
+    throw usageError('--login and --acme need --web', 'add: --web drive.example.org')
+  const web = options.web === undefined ? undefined : webRequestOf(options.web, options)
+  if (web !== undefined && !hasDrive(context)) {
+    throw new DpsError('FAILED_PRECONDITION', '--web needs a drive, and this machine hosts none', {
+      hint: 'run the command on a machine of the drive',
     })
   }
+  const code = given === '-' ? await firstLine(context) : String(given)
+  const ask = confirming(context, options, 'the relay was not added, and its code is still valid')
+  const confirm: Confirm = async (lines) =>
+    ask([...lines, ...(web ? await webExposure(context, web) : [])])
   const add = hasDrive(context) ? addToDrive : addToMachine
   const { name, peerId, isConnected, problem } = await add(context, code, confirm)
   if (context.json) context.value({ event: 'added', name, peerId, connected: isConnected })
@@ -47,12 +50,17 @@ export const relayAdd: CliCommand = async (context, [given], options) => {
         'note: if you start a node here later, repeat this command with the same code',
       )
   }
-  if (isConnected) return 0
-  context.noteAsIs(`warning: ${problem}`)
-  return EXIT_PARTIAL
+  if (!isConnected) context.noteAsIs(`warning: ${problem}`)
+  if (web === undefined) return isConnected ? 0 : EXIT_PARTIAL
+  return await setWebAddress(context, web).catch((error) => {
+    // The code is used up, so repeating this command would not help.
+    const { message, hint } = toDpsError(error)
+    context.noteAsIs(`warning: browsers can't use the relay yet: ${shown(message)}`)
+    if (hint !== undefined) context.note(`hint: ${hint}`)
+    context.note(`hint: then run: ${webCommand(web)}`)
+    return EXIT_PARTIAL
+  })
 }
-
-type Confirm = (lines: readonly string[]) => Promise<void>
 
 async function addToDrive(context: CommandContext, code: string, confirm: Confirm) {
   const { signal } = context
@@ -99,10 +107,10 @@ async function exposureOf({ signal }: CommandContext, client: ApiClient): Promis
   const items = (publicPaths?.paths ?? []).map((path) => `${path} (public)`)
   if (publicPaths?.hasMore) items.push('more public paths than can be listed')
   if (publicPaths?.hasRemoved) items.push('public files in the trash')
-  let pins = 0
-  for await (const { name, cid } of client.content.pinList({}, { signal }))
-    if (++pins <= LISTED_MAX) items.push(`${name || cid} (published or pinned)`)
-  if (pins > LISTED_MAX) items.push(`${count(pins - LISTED_MAX, 'more pin')}; see: pin ls`)
+  const pins = client.content.pinList({}, { signal })
+  const describe = ({ name, cid }: { name: string; cid: string }) =>
+    `${name || cid} (published or pinned)`
+  items.push(...(await listed(pins, describe, 'pin')))
   const others = members.filter((each) => each.peerId !== peerId && each.machine === '')
   for (const { name } of others) items.push(`whatever is published or pinned on ${name}`)
   const isClosed = mode === 'cluster_only'
@@ -145,39 +153,44 @@ async function addToMachine(context: CommandContext, text: string, confirm: Conf
 
 /**
  * Runs `relay ls`: lists the relays in use, and the households that this machine relays for. Exits
- * with code 3 if the node is not connected to one of the drive's relays.
+ * with code 3 if the node is not connected to one of the drive's relays, or fails to serve its web
+ * address.
  */
 export const relayList: CliCommand = async (context) => {
-  const ofDrive = hasDrive(context) ? await driveRelays(context) : []
+  const { relays: ofDrive = [], web } = hasDrive(context) ? await driveStatus(context) : {}
   const isLocal = context.remote === undefined && existsSync(relayFolderOf(context))
   const own = await ownRelays(context)
   const network = isLocal ? await import('../../network/index.js') : undefined
   const households = network ? await new network.HouseholdStore(relayFolderOf(context)).list() : []
   if (context.json) {
     for (const relay of ofDrive) context.value({ kind: 'relay', ...relayJson(relay) })
+    if (web) context.value({ kind: 'web', ...webJson(web) })
     for (const relay of own)
       context.value({ kind: 'publishing-relay', name: relayName(relay), peerId: relay.peerId })
     for (const { id: _, ...each } of households) context.value({ kind: 'household', ...each })
   } else {
     const rows = [
       ...ofDrive.map((relay) => ['relay', shown(relay.name), relayState(relay)]),
+      ...(web ? [['web', shown(web.url), webState(web)]] : []),
       ...own.map((relay) => ['relay', relayName(relay), 'only for temporary publishers']),
-      ...households.map(({ name, state, bytesPerSecond, expiresAtMs }) => {
+      ...households.map(({ name, state, bytesPerSecond, expiresAtMs, webName }) => {
         const until = state === 'invited' ? ` until ${localTime(expiresAtMs)}` : ''
         const limit = bytesPerSecond === 0 ? 'no limit' : `up to ${humanBytes(bytesPerSecond)}/s`
-        return ['household', shown(name), `${state}${until}, ${limit}`]
+        const site = webName === '' ? '' : `, may use ${webName}`
+        return ['household', shown(name), `${state}${until}, ${limit}${site}`]
       }),
     ]
     context.table(rows, 2)
     const visible = context.remote ? ' that this token may see' : ''
     if (rows.length === 0) context.note(`there are no relays${visible}; see: dps-node relay --help`)
   }
-  return ofDrive.every(({ isConnected }) => isConnected) ? 0 : EXIT_PARTIAL
+  const isWebDown = web !== undefined && web.otherMember === '' && !web.isServing
+  return ofDrive.every(({ isConnected }) => isConnected) && !isWebDown ? 0 : EXIT_PARTIAL
 }
 
-async function driveRelays(context: CommandContext): Promise<readonly RelayStatus[]> {
+async function driveStatus(context: CommandContext) {
   const { client } = await context.node()
-  return (await client.node.status({}, { signal: context.signal })).relays
+  return await client.node.status({}, { signal: context.signal })
 }
 
 /** Runs `relay rm`: removes a relay from the drive, and from this machine's own list. */
@@ -186,11 +199,14 @@ export const relayRemove: CliCommand = async (context, [argument]) => {
   const wasOwn = await removeOwn(context, given)
   if (hasDrive(context)) {
     const { client } = await context.running()
+    const { web } = await driveStatus(context)
     await client.cluster
       .removeRelay({ relay: given }, { signal: context.signal })
       .catch((error) => {
         if (!wasOwn || toDpsError(error).code !== 'NOT_FOUND') throw error
       })
+    if (web !== undefined && (await driveStatus(context)).web === undefined)
+      context.noteAsIs(`note: it was the last relay, so links to ${web.url} no longer work`)
   } else if (!wasOwn) {
     throw new DpsError('NOT_FOUND', `this machine has no relay named ${shown(given)}`, {
       hint: 'list the relays with: dps-node relay ls',

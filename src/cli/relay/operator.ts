@@ -1,16 +1,19 @@
-/** The commands that run on a relay: `relay serve`, `relay invite` and `relay revoke`. */
+/** The commands that run on a relay: `relay serve`, `relay invite`, `relay allow` and `relay revoke`. */
 import { once } from 'node:events'
 import { mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DAY_MS, DpsError, isAlive, startTimeOf, writeFileDurably } from '../../base/index.js'
 import { hasDataDir } from '../../client/index.js'
 import { peerAddress } from '../../config/index.js'
+import type { HouseholdStore } from '../../network/index.js'
+import { splitHostPort } from '../../node/index.js'
 import { rangeOf, relayIn, relayName } from '../../parsing/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { tilde, usageError } from '../output/errors.js'
 import { humanBytes, localTime, shown } from '../output/format.js'
 import { READY_LINE } from '../output/ready-line.js'
 import { relayFolderOf } from './folder.js'
+import { webNameOf } from './web.js'
 
 const DEFAULT_LIMIT_BYTES = 12 * 2 ** 20
 const DEFAULT_TTL_MS = 7 * DAY_MS
@@ -50,6 +53,7 @@ export const relayServe: CliCommand = async (context) => {
     {
       listen: network.listen,
       announce: network.announce,
+      relayWebListen: splitHostPort(network.relayWebListen),
       // Without members, it never dials anybody.
       membersOnly: true,
       version: settings.version,
@@ -79,6 +83,7 @@ export const relayInvite: CliCommand = async (context, [given], options) => {
   context.requireOwnNode('relay invite')
   const folder = relayFolderOf(context)
   const { limit = DEFAULT_LIMIT_BYTES, ttl = DEFAULT_TTL_MS, address } = options as InviteOptions
+  const webName = options.web === undefined ? '' : webNameOf(options.web)
   if (given !== undefined && !NAME.test(String(given)))
     throw usageError('invalid name', 'use up to 63 letters, digits, dots, hyphens and underscores')
   const { peerId, addrs } = (await runningRelay(folder)) ?? (await runningNode(context))
@@ -99,18 +104,21 @@ export const relayInvite: CliCommand = async (context, [given], options) => {
       hint: `choose another name, or first run: dps-node relay revoke ${name}`,
     })
   }
+  await checkUnused(store, webName, name)
   const household = { name, bytesPerSecond: limit, expiresAtMs: Date.now() + ttl }
   const { id: householdId, secret } = await store.invite(household)
+  if (webName !== '') await store.allowWebName(householdId, webName)
   const code = encodeRelayCode({ peerId, addr, householdId, secret })
   const relay = relayName({ addr })
-  if (context.json) context.value({ ...household, relay, code })
+  if (context.json) context.value({ ...household, webName, relay, code })
   else {
     context.line(code)
     const rate = limit === 0 ? 'without a limit' : `with up to ${humanBytes(limit)}/s`
     context.noteAsIs(
       `this code lets ${name} use the relay at ${relay}, ${rate}; use it by ${localTime(household.expiresAtMs)}, and keep it secret`,
     )
-    context.noteAsIs('at home, run: dps-node relay add CODE')
+    context.noteAsIs(`at home, run: dps-node relay add CODE${webName && ` --web ${webName}`}`)
+    if (webName !== '') context.noteAsIs(webNeeds(webName))
   }
   if (!isPublic(addr)) {
     context.note(
@@ -125,20 +133,53 @@ interface InviteOptions {
   address?: string
 }
 
+/** Runs `relay allow`: sets or withdraws the name at which browsers may reach a household. */
+export const relayAllow: CliCommand = async (context, [given, wanted]) => {
+  context.requireOwnNode('relay allow')
+  const webName = wanted === 'none' ? '' : webNameOf(wanted)
+  const { store, ids } = await householdNamed(context, String(given))
+  await checkUnused(store, webName, String(given))
+  for (const id of ids) await store.allowWebName(id, webName)
+  if (context.json) context.value({ event: 'allowed', name: given, webName })
+  else if (webName === '') context.line(`browsers can no longer reach ${given} through this relay`)
+  else {
+    context.line(`${given} may now use ${webName}`)
+    context.noteAsIs(`at home, run: dps-node relay web ${webName}`)
+    context.noteAsIs(webNeeds(webName))
+  }
+}
+
 /** Runs `relay revoke`: removes a household, whether or not the relay is running. */
 export const relayRevoke: CliCommand = async (context, [given]) => {
   context.requireOwnNode('relay revoke')
-  const { HouseholdStore } = await import('../../network/index.js')
-  const store = new HouseholdStore(relayFolderOf(context))
-  const named = (await store.list()).filter(({ name }) => name === given)
-  if (named.length === 0) {
-    throw new DpsError('NOT_FOUND', `this machine doesn't relay for ${shown(String(given))}`, {
-      hint: 'list the households with: dps-node relay ls',
-    })
-  }
-  for (const { id } of named) await store.revoke(id)
+  const { store, ids } = await householdNamed(context, String(given))
+  for (const id of ids) await store.revoke(id)
   if (context.json) context.value({ event: 'revoked', name: given })
   else context.line(`${given} can no longer use this relay`)
+}
+
+/** Returns the ids of a household. Two concurrent invitations can have given it two. */
+async function householdNamed(context: CommandContext, given: string) {
+  const { HouseholdStore } = await import('../../network/index.js')
+  const store = new HouseholdStore(relayFolderOf(context))
+  const ids = (await store.list()).filter(({ name }) => name === given).map(({ id }) => id)
+  if (ids.length > 0) return { store, ids }
+  throw new DpsError('NOT_FOUND', `this machine doesn't relay for ${shown(given)}`, {
+    hint: 'list the households with: dps-node relay ls',
+  })
+}
+
+/** @throws ALREADY_EXISTS if another household may use this web name */
+async function checkUnused(store: HouseholdStore, webName: string, household: string) {
+  const owner = (await store.list()).find((it) => it.webName === webName && it.name !== household)
+  if (webName === '' || owner === undefined) return
+  throw new DpsError('ALREADY_EXISTS', `${webName} belongs to ${owner.name}`, {
+    hint: `first run: dps-node relay allow ${owner.name} none`,
+  })
+}
+
+function webNeeds(webName: string): string {
+  return `note: ${webName} must point to this machine, and the relay must be able to listen on TCP port 443`
 }
 
 function servingFile(folder: string): string {

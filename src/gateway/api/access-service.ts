@@ -32,7 +32,7 @@ import { hashPassword, newPassword } from '../access/passwords.js'
 import { authorise, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
 import { checkMayGrant, newToken } from '../access/principals.js'
 import type { AuditLog } from '../audit/audit-log.js'
-import type { UserControl } from '../services.js'
+import type { UserControl, WebControl } from '../services.js'
 import { type AccountMethodsComponents, accountMethods } from './account-methods.js'
 import type { ServiceOptions } from './api-call.js'
 import { checkFolders, createFolders, type FolderMaker, surveyFolders } from './granted-folders.js'
@@ -52,6 +52,7 @@ export interface AccessServiceComponents extends AccountMethodsComponents {
   namespace: FolderMaker
   sessions: Pick<BrowserSessions, 'login' | 'list' | 'end'>
   audit?: Pick<AuditLog, 'list'>
+  webAddress: Pick<WebControl, 'status'>
   memberUrl?: ((options: AbortOptions) => Promise<string | undefined>) | undefined
 }
 
@@ -85,15 +86,20 @@ export function accessService(
     limits,
     namespace,
     audit,
+    webAddress,
     memberUrl,
     clock = systemClock,
   }: AccessServiceComponents,
   { web, remote, setLan }: NodeAddresses,
 ): ServiceMethods<typeof AccessService> {
-  /** Every member serves every link, so one with a public URL stands in for a node without one. */
+  /**
+   * Links use the drive's web address if it has one. Every member serves every link, so otherwise one
+   * with a public URL stands in for a node without one.
+   */
   const linkAddress = async (options: AbortOptions): Promise<DriveAddress | undefined> => {
     const own = remote()
-    const url = own?.isPublicUrl ? undefined : await memberUrl?.(options)
+    const url =
+      webAddress.status()?.url ?? (own?.isPublicUrl ? undefined : await memberUrl?.(options))
     if (url === undefined) return own
     return { url, ca: '', otherUrls: [], isPublicUrl: true, isLan: own?.isLan ?? false }
   }

@@ -12,6 +12,7 @@ import type {
   RecoveryControl,
   RelayControl,
   RollbackControl,
+  WebControl,
 } from '../services.js'
 import { newAuthority } from '../tls/certificates.js'
 import type { ApiCall } from './api-call.js'
@@ -23,6 +24,7 @@ export interface ClusterServiceComponents {
   rollbacks: Pick<RollbackControl, 'record'>
   recovery: RecoveryControl
   relays: RelayControl
+  webAddress: WebControl
   addedSpace: AddedSpace
   authorities: AuthorityControl
   clock?: Clock
@@ -42,6 +44,7 @@ export function clusterService(
     rollbacks,
     recovery,
     relays,
+    webAddress,
     addedSpace,
     authorities,
     clock = systemClock,
@@ -159,6 +162,13 @@ export function clusterService(
     removeRelay: {
       verb: 'manage',
       run: ({ relay }, { options }) => relays.remove(relay, options).then(() => ({})),
+    },
+    setWebAddress: {
+      verb: 'manage',
+      async run(request, { options }) {
+        const web = await webAddress.set(request, options)
+        return web ? { web } : {}
+      },
     },
     showAuthority: { verb: 'manage', run: (_, { options }) => authorities.names(options) },
     replaceAuthority: {

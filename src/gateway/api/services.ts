@@ -59,6 +59,7 @@ import type {
   UserControl,
   VaultControl,
   VaultSetupControl,
+  WebControl,
 } from '../services.js'
 import {
   type AccessServiceComponents,
@@ -132,6 +133,7 @@ export interface Services extends ContentServiceComponents {
   rollbacks: RollbackControl
   recovery: RecoveryControl
   relays: RelayControl
+  webAddress: WebControl
   audit?: AuditLog
   /**
    * Returns the public URL of another member that is online, if there is one.

@@ -171,7 +171,7 @@ export class ApiListener {
         if (preface === undefined) {
           toHttp1.call(this.#http1, socket)
           keepPaused(socket)
-          if (this.#carried.has(socket)) freeParsed(socket)
+          if (this.#carried.has(socket) && !('encrypted' in socket)) freeParsed(socket)
           return
         }
         // The HTTP/1.1 server allows half-open sockets. The other two protocols must not, or they
@@ -210,8 +210,10 @@ export class ApiListener {
    */
   accept(socket: Duplex, from: string): void {
     this.#carried.add(socket)
-    const ends = { remoteAddress: from, remotePort: ++this.#carriedCount, allowHalfOpen: true }
-    this.#http1.emit('connection', Object.assign(socket, ends))
+    // A TLS socket has getters for these.
+    const ends = { remoteAddress: { value: from }, remotePort: { value: ++this.#carriedCount } }
+    socket.allowHalfOpen = true
+    this.#http1.emit('connection', Object.defineProperties(socket, ends))
   }
 
   /**

@@ -2,7 +2,7 @@
 
 import { CONTENT_COMMANDS } from '../contents/index.js'
 import { LOCK_COMMANDS } from '../locks/index.js'
-import { CLUSTER_COMMANDS, setAlertChannels, setRelay } from '../members/index.js'
+import { CLUSTER_COMMANDS, setAlertChannels, setRelay, setWebAddress } from '../members/index.js'
 import { NAMESPACE_COMMANDS } from '../namespace/index.js'
 import { HISTORY_COMMANDS } from '../seals/index.js'
 import { type CommandHandler, noteSetBack, raiseLevel } from '../state-machine/index.js'
@@ -28,6 +28,7 @@ export const COMMANDS = [
   ...CLUSTER_COMMANDS,
   setAlertChannels,
   setRelay,
+  setWebAddress,
   ...NAMESPACE_COMMANDS,
   ...CONTENT_COMMANDS,
   seal,

@@ -78,5 +78,12 @@ export {
   readNode,
   withFormer,
 } from './records.js'
-export { RELAYS_KEY, RELAYS_MAX, readRelays, setRelay } from './relays.js'
+export {
+  RELAYS_KEY,
+  RELAYS_MAX,
+  readRelays,
+  readWebAddress,
+  setRelay,
+  setWebAddress,
+} from './relays.js'
 export type * from './types.js'

@@ -2,7 +2,7 @@
 
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
-import type { RelayRecord } from '../../wire/state/types.js'
+import type { RelayRecord, WebAddress } from '../../wire/state/types.js'
 import { defineCommand, type Getter, keyOf, PREFIX, recordCodec } from '../state-machine/index.js'
 
 export const RELAYS_KEY = keyOf(PREFIX.meta, 'relays')
@@ -13,6 +13,11 @@ export const RELAYS_MAX = 4
 /** Returns the drive's relays, in the order in which they were added. */
 export function readRelays(state: Getter): readonly RelayRecord[] {
   return state.get(RELAYS_KEY)?.record(RELAYS).relays ?? []
+}
+
+/** Returns the name at which browsers reach the drive through its relays, if it has one. */
+export function readWebAddress(state: Getter): WebAddress | undefined {
+  return state.get(RELAYS_KEY)?.record(RELAYS).web
 }
 
 export const setRelay = defineCommand({
@@ -27,7 +32,25 @@ export const setRelay = defineCommand({
     const relays = relay ? [...others, { ...relay, peerId }] : others
     if (relays.length > RELAYS_MAX)
       throw new DpsError('RESOURCE_EXHAUSTED', `a drive can have at most ${RELAYS_MAX} relays`)
-    view.putRecord(RELAYS_KEY, { relays }, RELAYS)
+    // The address goes with the last relay, so that adding one later doesn't expose links unasked.
+    const web = relays.length > 0 ? readWebAddress(view) : undefined
+    view.putRecord(RELAYS_KEY, { relays, ...(web && { web }) }, RELAYS)
+    return {}
+  },
+})
+
+export const setWebAddress = defineCommand({
+  type: 'setWebAddress',
+  tag: 252,
+  request: wire.SetWebAddress,
+  audit: ({ web }) => ({
+    subject: web ? `${web.name} ${web.allowsLogin ? 'with login' : 'for links'}` : 'off',
+  }),
+  apply: ({ view }, { web }) => {
+    const relays = readRelays(view)
+    if (web && relays.length === 0)
+      throw new DpsError('FAILED_PRECONDITION', 'the drive has no relay')
+    view.putRecord(RELAYS_KEY, { relays, ...(web && { web }) }, RELAYS)
     return {}
   },
 })

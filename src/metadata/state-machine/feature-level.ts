@@ -52,7 +52,7 @@ export const RELEASES: Release[] = [
   { name: '0.4.0', commands: [147], versions: { 50: 2, 140: 3, 142: 2, 160: 3 } },
   {
     name: '0.5.0',
-    commands: [129, 251],
+    commands: [129, 251, 252],
     versions: { 50: 3, 53: 2, 59: 2, 140: 4, 166: 2, 167: 2 },
   },
 ]

@@ -70,6 +70,11 @@ export interface HostInit extends AdmissionInit {
    */
   announce?: readonly string[]
   /**
+   * Where a relay listens for browsers, once a household uses a name that it was allowed.
+   * @default port 443 of all addresses
+   */
+  relayWebListen?: { host: string; port: number } | undefined
+  /**
    * If set, the host asks peers whether they can reach it, and advertises the public address that
    * it discovers. With `upnp`, it also asks the router to forward its ports.
    */

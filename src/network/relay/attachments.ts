@@ -48,6 +48,8 @@ export interface AttachmentsComponents {
   connector(): RaceComponents
   /** Called when {@link RelayAttachments.addrs} may have changed. */
   onChange(): void
+  /** Called when a relay has accepted a new connection. */
+  onAttached(): void
   log: Log
 }
 
@@ -133,6 +135,14 @@ export class RelayAttachments {
     return connection?.status === 'open' ? connection : undefined
   }
 
+  /** Returns the relays to which this machine is connected, by their names. */
+  connected(): { name: string; connection: Connection }[] {
+    return [...this.#attachments.values()].flatMap(({ grant, error }) => {
+      const connection = this.connectionTo(grant.peerId)
+      return connection && !error ? [{ name: relayName(grant), connection }] : []
+    })
+  }
+
   /** Returns the state of the connection to a relay. */
   statusOf(relay: RelayAddress): RelayStatus {
     const { peerId } = relay
@@ -188,7 +198,7 @@ export class RelayAttachments {
   async #attach(attachment: Attachment, signal: AbortSignal): Promise<undefined> {
     if (attachment.connection?.status === 'open') return
     const { grant, worker, error: before } = attachment
-    const { log, onChange } = this.#parts
+    const { log, onChange, onAttached } = this.#parts
     try {
       // A circuit can arrive before the verdict does.
       const connection = await this.#ask(grant, { signal }, (open) => {
@@ -199,6 +209,7 @@ export class RelayAttachments {
       connection.addEventListener('close', reattach)
       if (connection.status !== 'open') reattach()
       log.info({ peer: grant.peerId }, `connected to the relay ${relayName(grant)}`)
+      onAttached()
     } catch (thrown) {
       signal.throwIfAborted()
       attachment.error = toDpsError(thrown)

@@ -1,7 +1,7 @@
 /**
  * Stores the households that a relay has invited, as small files in its folder.
  *
- * Commands write and delete `ID.json`, and only the running relay writes `ID.key`, so neither needs
+ * Commands write and delete `ID.json` and `ID.web`, and only the running relay writes `ID.key`, so neither needs
  * a lock, and a revocation can't be undone by a code that is redeemed at the same moment.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
@@ -50,7 +50,7 @@ export class HouseholdStore {
   }
 
   /** Lists the households by name. One whose record is corrupt is named after its id. */
-  async list(): Promise<(Household & { state: HouseholdState })[]> {
+  async list(): Promise<(Household & { state: HouseholdState; webName: string })[]> {
     const files = await readdir(this.#folder).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return []
       throw error
@@ -63,7 +63,8 @@ export class HouseholdStore {
       const { name = id, bytesPerSecond = 0, expiresAtMs = 0 } = value ?? {}
       const unused = expiresAtMs > Date.now() ? 'invited' : 'expired'
       const state = !value || key.isCorrupt ? 'damaged' : key.value ? 'active' : unused
-      found.push({ id, name, bytesPerSecond, expiresAtMs, state } as const)
+      const webName = await this.webNameOf(id)
+      found.push({ id, name, bytesPerSecond, expiresAtMs, state, webName } as const)
     }
     return found.sort((a, b) => a.name.localeCompare(b.name))
   }
@@ -73,12 +74,28 @@ export class HouseholdStore {
     return this.#invitation(id).exists()
   }
 
+  /** Returns the server name that a household may claim. It is empty if it has none. */
+  async webNameOf(id: string): Promise<string> {
+    return (await this.#webName(id).read()).value ?? ''
+  }
+
+  /**
+   * Allows a household one server name in place of any earlier one, or none if `name` is empty. A
+   * running relay follows within a few seconds.
+   */
+  async allowWebName(id: string, name: string): Promise<void> {
+    if (name !== '') return this.#webName(id).write(`${JSON.stringify({ name })}\n`)
+    this.#webName(id).remove()
+    await syncFolder(this.#folder)
+  }
+
   /** Removes a household. A running relay disconnects it within a few seconds. */
   async revoke(id: string): Promise<void> {
     this.#invitation(id).remove()
     // The key must outlive the invitation, or a power cut could make the code usable again.
     await syncFolder(this.#folder)
     this.#key(id).remove()
+    this.#webName(id).remove()
   }
 
   /**
@@ -111,6 +128,13 @@ export class HouseholdStore {
       const isValid =
         typeof name === 'string' && bytesPerSecond >= 0 && expiresAtMs > 0 && HASH.test(secretHash)
       return isValid ? { name, bytesPerSecond, expiresAtMs, secretHash } : undefined
+    })
+  }
+
+  #webName(id: string): MirroredFile<string> {
+    return new MirroredFile(join(this.#folder, `${id}.web`), (bytes) => {
+      const { name } = JSON.parse(bytes.toString())
+      return typeof name === 'string' ? name : undefined
     })
   }
 

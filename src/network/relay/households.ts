@@ -45,10 +45,18 @@ const BUFFERED_BYTES_MAX = 32 * 2 ** 20
 const SWEEP_MS = 1_000
 const REQUEST_TIMEOUT_MS = 10_000
 
+/** One side of a circuit. A libp2p stream is one. */
+export type CircuitEnd = Pick<Stream, 'abort' | 'readBufferLength' | 'writeBufferLength'>
+
+/** A circuit to a household, which counts against its limits until `release` is called. */
+export interface HouseholdCircuit extends Required<Circuit> {
+  release(): void
+}
+
 interface OpenCircuit {
   address: string
-  /** The caller's stream, and later the target's. */
-  streams: Stream[]
+  /** The caller's side, and later the target's. */
+  streams: CircuitEnd[]
 }
 
 interface Caller {
@@ -92,27 +100,34 @@ export class HouseholdRelay {
 
   /** Checks whether a machine is attached on this connection. */
   has(connection: Connection): boolean {
-    return this.#machines.get(connection.remotePeer.toString())?.connection === connection
+    return this.householdOn(connection) !== undefined
+  }
+
+  /** Returns the id of the household whose machine is attached on this connection, if there is one. */
+  householdOn(connection: Connection): string | undefined {
+    const attached = this.#machines.get(connection.remotePeer.toString())
+    return attached?.connection === connection ? attached.household.id : undefined
   }
 
   /**
-   * Admits a circuit from anybody to an attached machine. It counts until `stream` closes.
+   * Admits a circuit from anybody to an attached machine.
    *
+   * @param host the caller's IP address
+   * @param target the machine's peer id
    * @returns the circuit, or the status with which to refuse it
    */
-  admit(stream: Stream, from: Connection, target: string): Circuit | number {
+  admit(end: CircuitEnd, host: string, target: string): HouseholdCircuit | number {
     const attached = this.#machines.get(target)
     if (attached === undefined) return RELAY_STATUS.permissionDenied
     const { connection: next, household } = attached
     const { circuits, callers, bandwidth, left } = household
-    const host = hostOf(from.remoteAddr)
     const address = networkOf(host)
     const caller = callers.get(address) ?? { circuits: 0, turn: new SerialQueue() }
     if (!this.#limiter.admit(host) || caller.circuits >= ADDRESS_CIRCUITS_MAX)
       return RELAY_STATUS.resourceLimitExceeded
     if (circuits.size >= HOUSEHOLD_CIRCUITS_MAX)
       cut(household, largestGroup([...circuits], (each) => each.address)[0]!, 'too many circuits')
-    const circuit = { address, streams: [stream] }
+    const circuit = { address, streams: [end] }
     circuits.add(circuit)
     callers.set(address, caller)
     caller.circuits++
@@ -122,9 +137,9 @@ export class HouseholdRelay {
       await caller.turn.settled()
       if (--caller.circuits === 0) callers.delete(address)
     }
-    stream.addEventListener('close', release, { once: true })
     return {
       next,
+      release,
       // A revocation closes `next`, and the circuit with it.
       isAllowed: () => true,
       onOpen: (onward) => circuit.streams.push(onward),

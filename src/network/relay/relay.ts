@@ -14,6 +14,7 @@ import type { Log } from '../../observability/index.js'
 import { relayIn } from '../../parsing/index.js'
 import { type DialRoute, firstRoute } from '../first-route.js'
 import type { RaceComponents } from '../host/address-race.js'
+import { hostOf } from '../host/admission.js'
 import { isDialled } from '../nat/hole-punch.js'
 import type { RelayAttachments } from './attachments.js'
 import {
@@ -204,8 +205,11 @@ export class Relay {
     const source = from.remotePeer.toString()
     const isAllowed = () => (isMember(source) || isDevice(source)) && isMember(target)
     if (!isAllowed()) {
-      const circuit = from.direct ? households?.admit(stream, from, target) : undefined
-      return circuit ?? RELAY_STATUS.permissionDenied
+      if (!from.direct || households === undefined) return RELAY_STATUS.permissionDenied
+      const circuit = households.admit(stream, hostOf(from.remoteAddr), target)
+      if (typeof circuit !== 'number')
+        stream.addEventListener('close', circuit.release, { once: true })
+      return circuit
     }
     if (!mayCarryCircuits(from)) return RELAY_STATUS.permissionDenied
     const limits = Object.entries(

@@ -169,3 +169,14 @@ export function Unreachable({ isCutOff = false }) {
     </main>
   )
 }
+
+/** Shown in place of the login at a web address that serves only share links. */
+export function LinksOnly() {
+  return (
+    <main className="center">
+      <Mark state="whole" />
+      <h1>This address only opens share links.</h1>
+      <p>If somebody has sent you a link, check that you copied all of it.</p>
+    </main>
+  )
+}
