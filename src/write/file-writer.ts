@@ -22,7 +22,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { DpsError, toDpsError } from '../base/index.js'
+import { DpsError, SerialQueue, toDpsError } from '../base/index.js'
 import {
   buildSegment,
   cidOf,
@@ -159,6 +159,8 @@ export class FileWriter implements ChunkSink {
   /** The file id of each extent's segment, which is known before the segment is committed. */
   readonly #fileIds = new Map<ExtentWriter, Promise<Uint8Array>>()
   #sealing: Promise<unknown>[] = []
+  /** Keeps overlapping calls of `add` in order while one of them waits for a commit. */
+  readonly #distributing = new SerialQueue()
   /** Maps the digest key of each added chunk to the extent that contains it. */
   readonly #added = new Map<string, ExtentWriter>()
   readonly #manifests = new Map<string, Uint8Array>()
@@ -181,6 +183,19 @@ export class FileWriter implements ChunkSink {
    */
   async add(blocks: readonly NewChunk[]): Promise<void> {
     const adding: Promise<unknown>[] = []
+    const distributed = this.#distributing.run(() => this.#distribute(blocks, adding))
+    await distributed.catch(() => {})
+    for (const result of await Promise.allSettled([...adding, distributed])) {
+      if (result.status === 'rejected') throw result.reason
+    }
+  }
+
+  /**
+   * Passes blocks to their extents, and appends the pending writes to `adding`. An extent gets no
+   * block before the last but one is committed. Otherwise later blocks could fill a small disk before
+   * any segment is complete, and only committed segments can move to an overflow vault.
+   */
+  async #distribute(blocks: readonly NewChunk[], adding: Promise<unknown>[]): Promise<void> {
     let next: NewChunk[] = []
     let nextBytes = 0
     for (const block of blocks) {
@@ -193,7 +208,10 @@ export class FileWriter implements ChunkSink {
       }
       if (this.#added.has(key)) continue
       if (this.#isFull(next.length, nextBytes + block.bytes.length)) {
-        adding.push(this.#current.add(next), this.#sealCurrent())
+        adding.push(this.#current.add(next))
+        // Their failures are reported once the wait has ended.
+        for (const each of adding) each.catch(() => {})
+        await this.#sealCurrent()
         next = []
         nextBytes = 0
       }
@@ -202,9 +220,6 @@ export class FileWriter implements ChunkSink {
       nextBytes += block.bytes.length
     }
     if (next.length > 0) adding.push(this.#current.add(next))
-    for (const result of await Promise.allSettled(adding)) {
-      if (result.status === 'rejected') throw result.reason
-    }
   }
 
   /**
