@@ -20,6 +20,7 @@ import type {
   KnownNode,
   MemberRole,
   NodeMode,
+  WebRequest,
 } from '../api-protocol/index.js'
 import type { AbortOptions, DpsError, WorkerStatus } from '../base/index.js'
 import type { Namespace, OpenFiles, PathInfo, PublicBucket, Quotas } from '../drive/index.js'
@@ -418,24 +419,20 @@ export interface WebStatus {
   url: string
   allowsLogin: boolean
   otherMember: string
+  relays: string[]
   isServing: boolean
   expiresAtMs: number
   problem: string
   hint: string
 }
 
-/** See `SetWebAddressRequest`. */
-export interface WebRequest {
-  name: string
-  allowsLogin: boolean
-  acmeUrl: string
-  dryRun: boolean
-}
-
 /** Reads and changes the drive's web address. */
 export interface WebControl {
   status(): WebStatus | undefined
-  set(request: WebRequest, options: CallOptions): Promise<WebStatus | undefined>
+  set(
+    request: WebRequest & { dryRun: boolean },
+    options: CallOptions,
+  ): Promise<WebStatus | undefined>
 }
 
 /** Changes the relays through which the drive can be reached. */

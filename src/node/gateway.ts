@@ -70,6 +70,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     claims: settings.diskOf ? undefined : host?.web,
     metadata: metadataParts.metadata,
     members: metadataParts.members,
+    cluster,
     state: metadataParts.state,
     serve: (...args) => api.accept(...args),
     table: tableOf(environment, 'tls'),

@@ -6,6 +6,7 @@
  * is the member on which the address was set. While that is offline, another one takes over.
  */
 import type { Duplex } from 'node:stream'
+import { LETS_ENCRYPT, type WebRequest, webCommand } from '../api-protocol/index.js'
 import {
   type AbortOptions,
   type Clock,
@@ -13,20 +14,15 @@ import {
   MINUTE_MS,
   PacedWorker,
   type Part,
-  shellWord,
   systemTime,
   systemTimers,
   type Table,
   withDeadline,
 } from '../base/index.js'
-import {
-  WebCertificate,
-  type WebControl,
-  type WebRequest,
-  type WebStatus,
-} from '../gateway/index.js'
+import { WebCertificate, type WebControl, type WebStatus } from '../gateway/index.js'
 import type { Fact } from '../health/index.js'
 import {
+  type Cluster,
   type ClusterMembers,
   type Getter,
   type Metadata,
@@ -39,13 +35,15 @@ import type { Log } from '../observability/index.js'
 import { parseWebName } from '../parsing/index.js'
 
 type WebAddress = NonNullable<ReturnType<typeof readWebAddress>>
+type NodeRecord = ClusterMembers['records'][number]
 
 export interface DriveWebComponents {
   peerId: string
   /** Undefined if the node runs without a network, or is a protected disk. */
   claims: Host['web'] | undefined
   metadata: Pick<Metadata, 'execute' | 'read' | 'onApplied'>
-  members: Pick<ClusterMembers, 'records' | 'isMember' | 'names' | 'onChange'>
+  members: Pick<ClusterMembers, 'records' | 'isMember' | 'names'>
+  cluster: Pick<Cluster, 'isFenced' | 'onChange'>
   /** Returns the state of this node's replica if it is open. Does not require a quorum. */
   state(): Getter | undefined
   /** Serves HTTP on a browser's decrypted connection. */
@@ -56,7 +54,11 @@ export interface DriveWebComponents {
   log: Log
 }
 
-const LETS_ENCRYPT = 'https://acme-v02.api.letsencrypt.org/directory'
+const SERVING_STATES = ['online', 'suspect']
+const NO_SERVER = {
+  message: 'this machine knows of no member that can serve it',
+  hint: 'see which machines are online with: dps-node cluster status',
+}
 const ACME_URL_LENGTH_MAX = 512
 /** How long a call waits for the first certificate. It is less than the default timeout of a call. */
 const CERTIFICATE_WAIT_MS = 45_000
@@ -70,7 +72,7 @@ export class DriveWeb implements Part, WebControl {
 
   constructor(components: DriveWebComponents) {
     this.#components = components
-    const { metadata, members, state, log } = components
+    const { metadata, cluster, state, log } = components
     const step = async () => {
       const view = state()
       await this.#serve(view && this.#serverOf(view) === components.peerId ? view : undefined)
@@ -80,7 +82,7 @@ export class DriveWeb implements Part, WebControl {
       name: this.serviceId,
       follow: (worker) => [
         metadata.onApplied(() => worker.wake(), [RELAYS_KEY]),
-        members.onChange(() => worker.wake()),
+        cluster.onChange(() => worker.wake()),
       ],
       retryMaxMs: MINUTE_MS,
     })
@@ -103,17 +105,20 @@ export class DriveWeb implements Part, WebControl {
     const view = state()
     const address = view && readWebAddress(view)
     if (view === undefined || address === undefined) return undefined
-    const server = this.#serverOf(view) ?? ''
-    const [fact] = this.facts()
+    const server = this.#serverOf(view)
+    const cause = server === undefined ? NO_SERVER : this.facts()[0]?.cause
+    const relays = claims?.relays ?? []
     const expiresAtMs = this.#served?.certificate.expiresAtMs ?? 0
     return {
       url: `https://${address.name}`,
       allowsLogin: address.allowsLogin,
-      otherMember: server === peerId ? '' : (members.names().get(server) ?? server),
-      isServing: claims?.isClaimed === true && expiresAtMs > clock.now(),
+      otherMember:
+        server === undefined || server === peerId ? '' : (members.names().get(server) ?? server),
+      relays,
+      isServing: relays.length > 0 && expiresAtMs > clock.now(),
       expiresAtMs,
-      problem: fact?.cause.message ?? '',
-      hint: fact?.cause.hint ?? '',
+      problem: cause?.message ?? '',
+      hint: cause?.hint ?? '',
     }
   }
 
@@ -127,7 +132,7 @@ export class DriveWeb implements Part, WebControl {
     const { failure, expiresAtMs } = certificate
     if (failure === undefined) return []
     const what = `can't ${expiresAtMs ? 'renew the' : 'get a'} certificate from ${failure.message}`
-    const hint = `check that ${subject} points to the relay, and that port 443 is open there; to retry at once, run: ${commandFor(address)}`
+    const hint = `check that ${subject} points to the relay, and that port 443 is open there; to retry at once, run: ${webCommand(address)}`
     const cause = new DpsError(failure.code, what, { hint })
     const leftMs = expiresAtMs && expiresAtMs - this.#components.clock.now()
     return [{ code: 'web-certificate-failing', subject, cause, leftMs: Math.max(0, leftMs ?? 0) }]
@@ -140,7 +145,10 @@ export class DriveWeb implements Part, WebControl {
    * @throws INVALID_ARGUMENT if the name or URL is malformed, FAILED_PRECONDITION if the drive has no
    *   relay, and the errors of `WebClaims.check`
    */
-  async set(request: WebRequest, options: AbortOptions): Promise<WebStatus | undefined> {
+  async set(
+    request: WebRequest & { dryRun: boolean },
+    options: AbortOptions,
+  ): Promise<WebStatus | undefined> {
     const { metadata, claims, peerId } = this.#components
     const web = request.name === '' ? undefined : { ...validated(request), peerId }
     if (web !== undefined) {
@@ -157,7 +165,6 @@ export class DriveWeb implements Part, WebControl {
     const settle = async (signal: AbortSignal) => {
       this.#worker.wake()
       await this.#worker.settled({ signal })
-      claims?.retryNow()
       await claims?.settled({ signal })
       await this.#served?.certificate.retry({ signal })
     }
@@ -166,23 +173,23 @@ export class DriveWeb implements Part, WebControl {
     return this.status()
   }
 
-  /** Returns the peer id of the member that serves the address. All members choose the same one. */
+  /**
+   * Returns the peer id of the member that should serve the address. All members choose the same one.
+   * Undefined if none can, or if this node's state is no longer the drive's.
+   */
   #serverOf(view: Getter): string | undefined {
     const chosen = readWebAddress(view)?.peerId
     if (chosen === undefined) return undefined
-    const { members } = this.#components
+    const { members, cluster } = this.#components
+    if (cluster.isFenced) return undefined
     // A member that is a relay isn't attached to itself.
     const relays = readRelays(view).map(({ peerId }) => peerId)
-    const online = members.records.filter(
-      ({ peerId, state }) => members.isMember(peerId) && ['online', 'suspect'].includes(state),
-    )
-    if (online.some(({ peerId }) => peerId === chosen)) return chosen
-    const others = online
-      .filter(
-        ({ peerId, kind, machine }) => kind === 'full-time' && !machine && !relays.includes(peerId),
-      )
-      .map(({ peerId }) => peerId)
-    return others.sort()[0] ?? chosen
+    const rankOf = ({ peerId, kind }: NodeRecord) =>
+      `${peerId === chosen ? 0 : kind === 'full-time' ? 1 : 2} ${peerId}`
+    return members.records
+      .filter(({ peerId, state }) => members.isMember(peerId) && SERVING_STATES.includes(state))
+      .filter(({ peerId, machine }) => !machine && !relays.includes(peerId))
+      .sort((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1))[0]?.peerId
   }
 
   /** Serves the address in this state, or nothing. A change closes the connections of all browsers. */
@@ -195,7 +202,7 @@ export class DriveWeb implements Part, WebControl {
     await claims.use(undefined)
     await before?.certificate.stop()
     if (address === undefined) return
-    const isReachable = () => claims.isClaimed
+    const isReachable = () => claims.relays.length > 0
     const parts = { table, isReachable, clock, timers: systemTimers, log }
     const certificate = new WebCertificate(parts, address)
     await certificate.start()
@@ -223,10 +230,4 @@ function validated({ name: given, allowsLogin, acmeUrl }: WebRequest): Omit<WebA
 
 function isSameSite(a: WebAddress | undefined, b: WebAddress | undefined): boolean {
   return a?.name === b?.name && a?.acmeUrl === b?.acmeUrl && a?.allowsLogin === b?.allowsLogin
-}
-
-/** Returns the command that sets the address as it is. */
-function commandFor({ name, allowsLogin, acmeUrl }: WebAddress): string {
-  const acme = acmeUrl === LETS_ENCRYPT ? '' : ` --acme ${shellWord(acmeUrl)}`
-  return `dps-node relay web ${name}${allowsLogin ? ' --login' : ''}${acme}`
 }

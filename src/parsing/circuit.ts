@@ -23,3 +23,6 @@ export function relayName({ addr }: Pick<RelayAddress, 'addr'>): string {
   if (port === '4101') return host!
   return protocol === 'ip6' ? `[${host}]:${port}` : `${host}:${port}`
 }
+
+/** Precedes the network that a relay reports for a browser, in the name of a request's sender. */
+export const RELAYED_SENDER = 'relayed '

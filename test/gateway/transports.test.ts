@@ -271,6 +271,7 @@ function alike(behave: (call: Entered) => Promise<never>) {
       'ipfs',
       'keptFolders',
       'relays',
+      'webAddress',
     ].map((part) => [part, service]),
   ) as Fakes
   return { fakes, entered }

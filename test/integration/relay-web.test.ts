@@ -82,7 +82,7 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
       const home = await spawnNode({ env: pebble.env })
       const content = 'Dear Grandma, all is well. '.repeat(40_000)
       await home.ok(['mkdir', '/holiday'])
-    await putFiles(home, { '/holiday/postcard.txt': content })
+      await putFiles(home, { '/holiday/postcard.txt': content })
       const [outside, inside] = [
         await capture(port),
         await capture(Number(relay.listen.split('/')[4])),
@@ -128,7 +128,7 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     expect(pebble.orders()).toBe(0)
     await home.ok(['relay', 'add', code, '--web', NAME, ...flags])
     expect((await home.ok(['status'])).stdout).toMatch(
-      /Web +https:\S+ +share links only, certificate/,
+      /Web +https:\S+ +share links only, through \S+ certificate/,
     )
 
     expect(`${(await get(`${files}/a.txt`)).bytes}`).toBe('shared')
@@ -222,18 +222,16 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     expect((await anna.ok(['status'])).stdout).not.toContain(NAME)
   })
 
-  test('the certificate survives a restart, and is renewed while the old one is served', async () => {
-    const { pebble, get, attach } = await internet(36)
+  test('the certificate is renewed, and a renewal that fails is a problem', async () => {
+    const { pebble, get, attach } = await internet(18)
     const home = await spawnNode({ env: pebble.env })
     await attach(home)
     const first = (await get('/icon.svg')).serialNumber
-    await home.restart()
-    expect((await eventually('it is back', () => get('/icon.svg'))).serialNumber).toBe(first)
     await eventually('it is renewed', async () => (await get('/icon.svg')).serialNumber !== first)
     expect(pebble.orders()).toBe(2)
 
     await pebble.stop()
-    const failing = /web-certificate-failing.*can't renew the certificate from.*ECONNREFUSED/
+    const failing = /can't renew the certificate from [^"]*ECONNREFUSED.*web-certificate-failing/
     await eventually('it is a problem', async () => failing.test(await problemsOf(home)))
   })
 
@@ -260,7 +258,7 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     expect(pebble.orders()).toBe(1)
   })
 
-  test('links of every member use the address, and another member takes over', async () => {
+  test('links of every member use the address, and another one serves it during a restart', async () => {
     const { pebble, get, attach } = await internet()
     const { nodes } = await TestCluster.start(3, () => ({ env: pebble.env }))
     const [first, second] = nodes as [TestNode, TestNode]
@@ -268,7 +266,7 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     await attach(first)
     const { link, files } = await share(second, '/a.txt')
     expect(link).toContain(NAME)
-    expect((await second.ok(['status'])).stdout).toContain('share links only, served by')
+    expect((await second.ok(['status'])).stdout).toContain('share links only, assigned to')
     const before = await get(files)
     expect(pebble.orders()).toBe(1)
 
@@ -285,19 +283,20 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     expect(pebble.orders()).toBe(2)
   }, 240_000)
 
-  test('browsers that stop reading lose nothing, and hold up neither others nor much memory', async () => {
+  test('browsers that stop reading lose nothing, and hold up nobody', async () => {
     const { pebble, get, open, attach } = await internet()
     const home = await spawnNode({ env: pebble.env })
-    const bytes = Buffer.from(randomBytes(24 * MIB, 2))
+    // The smaller files fit into the buffers, so the drive closes their connections early.
+    const all = [7, 9, 24].map((mib) => Buffer.from(randomBytes(mib * MIB, mib)))
     await home.ok(['mkdir', '/all'])
-    await putFiles(home, { '/all/large': bytes, '/all/small': 'quick' })
+    await putFiles(home, Object.fromEntries(all.map((bytes, at) => [`/all/${at}`, bytes])))
     await attach(home)
     const { files } = await share(home, '/all')
-    const paused = await Promise.all(Array.from({ length: 6 }, () => open(`${files}/large`)))
-    // They share the household's 12 MiB/s, so by then all buffers are full.
-    await get(`${files}/large`)
-    expect(`${(await get(`${files}/small`)).bytes}`).toBe('quick')
-    for (const response of paused) expect((await buffer(response)).equals(bytes)).toBe(true)
+    const paused = await Promise.all(all.map((_, at) => open(`${files}/${at}`)))
+    // They share the household's bandwidth, so after this all buffers are full.
+    expect((await get(`${files}/2`)).bytes.equals(all[2]!)).toBe(true)
+    for (const [at, response] of paused.entries())
+      expect((await buffer(response)).equals(all[at]!)).toBe(true)
   })
 })
 

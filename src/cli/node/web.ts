@@ -55,7 +55,10 @@ export const web: CliCommand = async (context, _args, options) => {
       if (!lan) context.line(url)
       if (isDevice) {
         context.note('note: this link works only on this computer')
-      } else if (address.url === '') {
+      } else if (
+        address.url === '' ||
+        (!lan && address.isPublicUrl && !url.startsWith(address.url))
+      ) {
         context.note(
           'note: this link works only on this machine; for other devices, run: dps-node web --lan',
         )

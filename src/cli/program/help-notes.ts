@@ -19,6 +19,10 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     'It lists what strangers will be able to fetch, and asks first. All machines of the drive use the relay. A new code of the same relay replaces the earlier one.',
     'On a machine without a drive, and on a device, the relay is used only for what "publish" serves from there.',
   ],
+  'relay web': [
+    "The name must point to the relay, whose operator must have allowed it. This machine gets and renews a certificate for it. Browsers must trust the relay's operator.",
+    'Each use replaces all options of the previous one.',
+  ],
   'relay invite': [
     'Run it while "relay serve" or a node is running on this machine. The code can be used once.',
   ],

@@ -4,6 +4,7 @@
  * publishers.
  */
 import { existsSync } from 'node:fs'
+import { webCommand } from '../../api-protocol/index.js'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { type ApiClient, hasDataDir } from '../../client/index.js'
 import type { RelayGrant } from '../../network/index.js'
@@ -15,7 +16,7 @@ import { relayJson, relayState, webJson, webState } from '../output/relays.js'
 import { firstLine } from '../questions.js'
 import { type Confirm, confirming, listed } from './consent.js'
 import { relayFolderOf, savedRelays } from './folder.js'
-import { setWebAddress, webCommand, webExposure, webRequestOf } from './web.js'
+import { setWebAddress, webExposure, webRequestOf } from './web.js'
 
 const hasDrive = (context: CommandContext) =>
   context.remote !== undefined || (!context.isDevice && hasDataDir(context.settings.dataDir))

@@ -1,18 +1,11 @@
 /** The command `relay web`, and the part of `relay add` that `--web` adds. */
-import { shellWord } from '../../base/index.js'
+import type { WebRequest } from '../../api-protocol/index.js'
 import { parseWebName } from '../../parsing/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { EXIT_PARTIAL, usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { webJson } from '../output/relays.js'
 import { confirming, listed } from './consent.js'
-
-interface WebRequest {
-  name: string
-  allowsLogin: boolean
-  /** Empty for the default. */
-  acmeUrl: string
-}
 
 /** Runs `relay web`: says what becomes reachable, asks, and sets the drive's web address. */
 export const relayWeb: CliCommand = async (context, [given], options) => {
@@ -56,12 +49,6 @@ export function webRequestOf(
   return { name: webNameOf(given), allowsLogin: login === true, acmeUrl }
 }
 
-/** Returns the command that sends this request. */
-export function webCommand({ name, allowsLogin, acmeUrl }: WebRequest): string {
-  const acme = acmeUrl && ` --acme ${shellWord(acmeUrl)}`
-  return `dps-node relay web ${name}${allowsLogin ? ' --login' : ''}${acme}`
-}
-
 /** Describes what browsers will reach, whom they must trust, and what the user agrees to. */
 export async function webExposure(context: CommandContext, request: WebRequest): Promise<string[]> {
   const { name, allowsLogin, acmeUrl } = request
@@ -85,7 +72,10 @@ export async function webExposure(context: CommandContext, request: WebRequest):
       : `At https://${name}, anyone who has the link can open these, and whatever you share later:`,
     ...links.map((link) => `  ${link}`),
     ...(allowsLogin
-      ? ['Anyone on the internet can also try to log in there, and use S3 and WebDAV.', ...buckets]
+      ? [
+          `Anyone on the internet can also try to log in there, including over S3 and WebDAV, and read what is public or published${buckets.length > 0 ? ', such as:' : '.'}`,
+          ...buckets,
+        ]
       : []),
     ...(web && web.url !== `https://${name}` ? [`Links to ${web.url} stop working.`] : []),
     `warning: unlike devices, browsers must trust the relay's operator, who could get a certificate for ${name} and then read what they send and receive${allowsLogin ? ', including passwords' : ''}`,
@@ -100,7 +90,10 @@ export async function setWebAddress(context: CommandContext, request: WebRequest
   if (web === undefined) return EXIT_PARTIAL
   const what = web.allowsLogin ? 'the drive and its share links' : 'share links'
   if (context.json) context.value({ event: 'web', ...webJson(web) })
-  else if (web.isServing) context.line(`browsers can now open ${what} at ${web.url}`)
+  else if (web.isServing)
+    context.line(
+      `browsers can now open ${what} at ${web.url}, through ${shown(web.relays.join(' and '))}`,
+    )
   else context.line(`new links use ${web.url}, which doesn't work yet`)
   if (web.isServing && web.problem === '') return 0
   const problem = shown(web.problem) || 'the certificate has not arrived yet'

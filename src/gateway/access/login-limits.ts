@@ -14,7 +14,7 @@
 import { hash } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import type { MonotonicClock } from '../../base/index.js'
-import { networkOf } from '../../parsing/index.js'
+import { networkOf, RELAYED_SENDER } from '../../parsing/index.js'
 import { TooManyError } from '../limits/budget.js'
 
 /**
@@ -100,7 +100,8 @@ export class LoginLimits {
     return {
       isKnown: device !== undefined || this.#trusted.has(clientOf(user, address)),
       succeeded: () => {
-        this.#trusted.set(clientOf(user, address), true)
+        // A relay can lie about the address, so that must not earn an allowance.
+        if (!address.startsWith(RELAYED_SENDER)) this.#trusted.set(clientOf(user, address), true)
       },
     }
   }

@@ -24,6 +24,7 @@ export interface CertificateOrder {
 const REQUEST_TIMEOUT_MS = 30_000
 const POLL_MIN_MS = 500
 const POLL_MAX_MS = 5_000
+const READS_MAX = 5
 
 // The library's retries can't be aborted, and they replace a network error with a TypeError
 // (findings/acme-client-hides-network-errors.sh). The caller retries instead.
@@ -65,7 +66,7 @@ async function run(
   /** Polls until the order has left this status. The library's own polling can't be aborted. */
   const after = async (status: acme.Order['status']) => {
     for (let waitMs = POLL_MIN_MS; ; waitMs = Math.min(POLL_MAX_MS, 2 * waitMs)) {
-      const order = await client.getOrder(created)
+      const order = await withRetries(() => client.getOrder(created), signal)
       if (order.status === 'invalid') throw await failureOf(client, order)
       if (order.status !== status) return order
       await delay(waitMs, { signal })
@@ -85,7 +86,20 @@ async function run(
   // A common name may have at most 64 characters, and is not needed.
   const [, request] = await acme.crypto.createCsr({ altNames: [name] }, key)
   await client.finalizeOrder(await after('pending'), request)
-  return { cert: await client.getCertificate(await after('processing')), key }
+  const valid = await after('processing')
+  return { cert: await withRetries(() => client.getCertificate(valid), signal), key }
+}
+
+/** Retries a read, because starting over would waste one of the few certificates allowed a week. */
+async function withRetries<T>(read: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  for (let attempt = 1; attempt < READS_MAX; attempt++) {
+    try {
+      return await read()
+    } catch {
+      await delay(attempt * POLL_MAX_MS, { signal })
+    }
+  }
+  return read()
 }
 
 /**

@@ -51,7 +51,7 @@ const CHALLENGE_ALPN = 'acme-tls/1'
 const HTTP_ALPN = 'http/1.1'
 const ORDER_TIMEOUT_MS = 3 * MINUTE_MS
 /** Let's Encrypt allows five failed validations an hour, and these delays stay within that. */
-const RETRY = { retryMinMs: 3 * MINUTE_MS, retryMaxMs: 2 * HOUR_MS }
+const RETRY = { retryMinMs: 3 * MINUTE_MS, retryMaxMs: 12 * HOUR_MS }
 /** Timers don't run while a machine is suspended, so the expiry is checked at least this often. */
 const CHECK_MS = HOUR_MS
 

@@ -315,6 +315,21 @@ export class Cluster implements Part {
     return this.#membership.current.supersededAt !== undefined
   }
 
+  /** Whether this node knows that it was removed, superseded or has diverged, so its state is stale. */
+  get isFenced(): boolean {
+    const { removed, diverged } = this.#membership.current
+    return Boolean(removed || diverged || this.#membership.status()?.diverged)
+  }
+
+  /**
+   * Registers a listener for changes of the role, the leader, the configuration or a node record.
+   *
+   * @returns a function that removes the listener
+   */
+  onChange(listener: () => void): () => void {
+    return this.#membership.onChange(listener)
+  }
+
   /** Returns the multiaddrs of a member, without its peer id. */
   addressesOf(id: NodeId): readonly string[] {
     return this.#membership.members.addressesOf(id)

@@ -15,7 +15,7 @@ export const SECRET_BYTES = 32
 const VERDICTS = ['accepted', 'unknown', 'used', 'expired', 'full', 'failed'] as const
 export type AttachVerdict = (typeof VERDICTS)[number]
 
-const CLAIM_VERDICTS = ['accepted', 'not-allowed', 'not-listening'] as const
+const CLAIM_VERDICTS = ['accepted', 'not-allowed', 'not-listening', 'taken'] as const
 export type ClaimVerdict = (typeof CLAIM_VERDICTS)[number]
 
 export interface AttachRequest {

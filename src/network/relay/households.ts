@@ -50,6 +50,8 @@ export type CircuitEnd = Pick<Stream, 'abort' | 'readBufferLength' | 'writeBuffe
 
 /** A circuit to a household, which counts against its limits until `release` is called. */
 export interface HouseholdCircuit extends Required<Circuit> {
+  /** Adds a stream whose buffers count, and which is aborted if the circuit is cut. */
+  onOpen(end: CircuitEnd): void
   release(): void
 }
 

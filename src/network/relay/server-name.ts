@@ -8,6 +8,8 @@ import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls'
 
 /** A ClientHello with post-quantum keys has about 2 KiB. */
 const HELLO_BYTES_MAX = 32 * 1024
+/** Each piece costs memory beyond its bytes. */
+const HELLO_PIECES_MAX = 64
 
 let withoutCertificate: SecureContext | undefined
 
@@ -22,9 +24,9 @@ export function readServerName(socket: Socket): Promise<string | undefined> {
     let seenBytes = 0
     const copy = new Duplex({ read() {}, write: (_bytes, _encoding, done) => done() })
     const onData = (piece: Buffer) => {
-      seen?.push(piece)
+      const pieces = seen?.push(piece) ?? 0
       seenBytes += piece.byteLength
-      if (seenBytes > HELLO_BYTES_MAX) finish(undefined)
+      if (seenBytes > HELLO_BYTES_MAX || pieces > HELLO_PIECES_MAX) finish(undefined)
       else copy.push(piece)
     }
     const giveUp = () => finish(undefined)

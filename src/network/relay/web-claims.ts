@@ -5,13 +5,14 @@ import { lpStream } from '@libp2p/utils'
 import {
   type AbortOptions,
   DpsError,
+  delay,
   PacedWorker,
   systemTime,
   toDpsError,
   withDeadline,
 } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
-import { networkOf, parseIp } from '../../parsing/index.js'
+import { networkOf, parseIp, RELAYED_SENDER } from '../../parsing/index.js'
 import { messagesOf } from '../frames/messages.js'
 import { StreamSocket } from '../frames/stream-socket.js'
 import {
@@ -51,7 +52,7 @@ export class WebClaims {
   readonly #relays: Pick<RelayAttachments, 'connected'>
   readonly #log: Log
   readonly #worker: PacedWorker
-  readonly #claims = new Map<Connection, Stream>()
+  readonly #claims = new Map<Connection, { relay: string; stream: Stream }>()
   #site: WebSite | undefined
   #refusal: DpsError | undefined
 
@@ -74,21 +75,21 @@ export class WebClaims {
   async use(site: WebSite | undefined): Promise<void> {
     this.#site = undefined
     await this.#worker.stop()
-    for (const stream of this.#claims.values()) stream.abort(claimEnded())
+    for (const { stream } of this.#claims.values()) stream.abort(claimEnded())
     this.#claims.clear()
     this.#refusal = undefined
     this.#site = site
     if (site !== undefined) this.#worker.start()
   }
 
-  /** Whether a relay passes browsers on to this machine. */
-  get isClaimed(): boolean {
-    return this.#claims.size > 0
+  /** The names of the relays that pass browsers on to this machine. */
+  get relays(): string[] {
+    return [...this.#claims.values()].map(({ relay }) => relay)
   }
 
   /** Why a connected relay has refused the name, unless another one has accepted it. */
   get refusal(): DpsError | undefined {
-    return this.isClaimed ? undefined : this.#refusal
+    return this.#claims.size > 0 ? undefined : this.#refusal
   }
 
   /** Asks the relays at once that have not accepted the claim. */
@@ -96,9 +97,14 @@ export class WebClaims {
     this.#worker.wake()
   }
 
-  /** Resolves once the running attempts to claim the name have ended. */
-  settled(options: AbortOptions): Promise<void> {
-    return this.#worker.settled(options)
+  /** Asks the relays again, and waits for their verdicts and for another machine to release the name. */
+  async settled(options: AbortOptions): Promise<void> {
+    for (;;) {
+      this.#worker.wake()
+      await this.#worker.settled(options)
+      if (this.refusal?.code !== 'ALREADY_EXISTS') return
+      await delay(RETRY.retryMinMs, options)
+    }
   }
 
   /**
@@ -132,7 +138,7 @@ export class WebClaims {
         this.#worker.wakeWithin(RETRY.retryMinMs)
       }
       if (stream.status !== 'open') return ended()
-      this.#claims.set(relay.connection, stream)
+      this.#claims.set(relay.connection, { relay: relay.name, stream })
       stream.addEventListener('close', ended, { once: true })
       site.onClaimed()
     }
@@ -157,7 +163,7 @@ export class WebClaims {
       const ip = parseIp(decodeBrowserHello((await messages.read({ signal })).subarray()))
       if (site !== this.#site) throw claimEnded()
       const network = ip === undefined ? 'unknown' : networkOf(ip.toString())
-      site.accept(new StreamSocket(messages.unwrap()), `relayed ${network}`)
+      site.accept(new StreamSocket(messages.unwrap()), `${RELAYED_SENDER}${network}`)
     }).catch((error) => stream.abort(toDpsError(error)))
   }
 }
@@ -191,6 +197,11 @@ async function claim(
   if (verdict === 'not-listening') {
     throw new DpsError('UNAVAILABLE', `${relay} can't open its port for browsers`, {
       hint: "tell the relay's operator, whose log has the reason",
+    })
+  }
+  if (verdict === 'taken') {
+    throw new DpsError('ALREADY_EXISTS', `${relay} passes ${request.name} on to another machine`, {
+      hint: "stop any machine that used to belong to the drive, or ask the relay's operator for a new code",
     })
   }
   throw new DpsError('PERMISSION_DENIED', `${relay} has not allowed you the name ${request.name}`, {

@@ -9,16 +9,16 @@
  */
 import { once } from 'node:events'
 import { createServer, type Server, type Socket } from 'node:net'
-import { Transform } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
+import type { Duplex } from 'node:stream'
 import type { Connection, Libp2p, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
-import { DpsError, toDpsError, withDeadline } from '../../base/index.js'
+import { DpsError, systemClock, toDpsError, withDeadline } from '../../base/index.js'
 import type { Log } from '../../observability/index.js'
 import { networkOf, parseIp } from '../../parsing/index.js'
 import { messagesOf } from '../frames/messages.js'
 import { StreamSocket } from '../frames/stream-socket.js'
 import { largestGroup } from '../host/admission.js'
+import { InboundLimiter } from '../host/limits.js'
 import {
   ATTACH_BYTES_MAX,
   BROWSER_PROTOCOL,
@@ -31,11 +31,7 @@ import {
 } from './attach-codec.js'
 import { RELAY_MESSAGE } from './dial.js'
 import type { HouseholdStore } from './household-store.js'
-import {
-  type CircuitEnd,
-  type HouseholdCircuit,
-  type HouseholdRelay,
-} from './households.js'
+import type { CircuitEnd, HouseholdCircuit, HouseholdRelay } from './households.js'
 import { readServerName } from './server-name.js'
 
 export interface WebRelayComponents {
@@ -59,15 +55,17 @@ const UNNAMED_MAX = 128
 /** Interval at which the claims are compared with the allowed names. */
 const RECHECK_MS = 2_000
 const KEEPALIVE_MS = 30_000
+/** How long a browser may keep a connection open after the machine's last byte has been sent. */
+const LINGER_MS = 10_000
 
 /** Accepts claims to server names, and passes TLS connections on to the claiming machines. */
 export class WebRelay {
   readonly #parts: WebRelayComponents
   readonly #address: { host?: string; port: number }
-  /** Oldest first. */
   readonly #claims = new Set<Claim>()
   /** The networks of the connections without a name yet, oldest first. */
   readonly #unnamed = new Map<Socket, string>()
+  readonly #limiter = new InboundLimiter(systemClock)
   /** Resolves with undefined if the port can't be opened. */
   #listening: Promise<Server | undefined> | undefined
   #hasFailedToListen = false
@@ -101,12 +99,11 @@ export class WebRelay {
     await withDeadline(HANDSHAKE_TIMEOUT_MS, 'the claim to a name', async (signal) => {
       const { name, dryRun } = decodeClaim(await messages.read({ signal }))
       await stream.closeRead({ signal })
-      const verdict = await this.#decide(householdId, name)
-      const isClaimed = verdict === 'accepted' && !dryRun && !this.#isStopped
-      if (isClaimed && stream.status === 'open')
-        this.#add({ name, householdId, connection, stream, sockets: new Set() })
+      let verdict = await this.#decide(householdId, name)
+      const claim = { name, householdId, connection, stream, sockets: new Set<Socket>() }
+      if (verdict === 'accepted' && !dryRun && !this.#add(claim)) verdict = 'taken'
       await messages.write(encodeClaimVerdict(verdict), { signal })
-      if (!isClaimed) await stream.close({ signal })
+      if (!this.#claims.has(claim)) await stream.close({ signal })
     }).catch((error) => stream.abort(toDpsError(error)))
   }
 
@@ -137,10 +134,20 @@ export class WebRelay {
     return server.on('error', () => {})
   }
 
-  #add(claim: Claim): void {
+  /**
+   * Adds a claim unless another machine has the name, so that one which has left the drive, or was
+   * replaced while it was off, can't take the browsers away.
+   */
+  #add(claim: Claim): boolean {
+    const held = [...this.#claims].find(({ name }) => name === claim.name)
+    if (held && !held.connection.remotePeer.equals(claim.connection.remotePeer)) return false
+    if (this.#isStopped || claim.stream.status !== 'open') return false
+    // The machine has reconnected before the relay has noticed the end of its old connection.
+    if (held) this.#end(held)
     this.#claims.add(claim)
     claim.stream.addEventListener('close', () => this.#end(claim))
     this.#rechecking ??= setInterval(() => this.#recheck(), RECHECK_MS).unref()
+    return true
   }
 
   #end(claim: Claim): void {
@@ -166,8 +173,9 @@ export class WebRelay {
     // A `close` event follows.
     socket.on('error', () => {})
     const host = parseIp(socket.remoteAddress ?? '')?.toString() ?? ''
+    if (!this.#limiter.admit(host)) return void socket.destroy()
     const name = await this.#nameOf(socket, networkOf(host))
-    const claim = [...this.#claims].findLast((each) => each.name === name)
+    const claim = [...this.#claims].find((each) => each.name === name)
     if (claim === undefined || socket.destroyed) return void socket.destroy()
     const target = claim.connection.remotePeer.toString()
     const circuit = this.#parts.households.admit(endOf(socket), host, target)
@@ -217,15 +225,28 @@ async function passOn(
     },
   )
   const onward = new StreamSocket(stream)
-  const throttled = () =>
-    new Transform({
-      transform: (piece: Buffer, _encoding, done) =>
-        void throttle(piece.byteLength).then(() => done(null, piece), done),
+  onOpen(endOf(onward))
+  const forward = (from: Duplex, to: Duplex, isOpen: () => boolean) =>
+    from.on('data', (piece: Buffer) => {
+      if (!isOpen()) return
+      from.pause()
+      const written = new Promise((resolve) => to.write(piece, resolve))
+      Promise.all([written, throttle(piece.byteLength)]).then(
+        () => from.resume(),
+        () => socket.destroy(),
+      )
     })
-  await pipeline(socket, throttled(), onward, throttled(), socket).finally(() => onward.destroy())
+  // The machine may have closed while the end of its response still waits here for a slow browser. A
+  // write would then fail, and discard that response.
+  forward(socket, onward, () => stream.writeStatus === 'writable').resume()
+  forward(onward, socket, () => socket.writable)
+  onward.once('close', () => (onward.readableEnded ? socket.end() : socket.destroy()))
+  socket.once('finish', () => setTimeout(() => socket.destroy(), LINGER_MS).unref())
+  if (!socket.destroyed) await new Promise((resolve) => socket.once('close', resolve))
+  onward.destroy()
 }
 
-function endOf(socket: Socket): CircuitEnd {
+function endOf(socket: Duplex): CircuitEnd {
   return {
     abort: () => void socket.destroy(),
     get readBufferLength() {

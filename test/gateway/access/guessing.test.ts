@@ -131,3 +131,10 @@ test('a password must be 8 to 256 characters long', async () => {
   }
   for (const length of [8, 256]) await hashPassword('x'.repeat(length))
 })
+
+test('an address that a relay reports earns no allowance of its own', () => {
+  const { limits, guesses } = world()
+  limits.attempt('mira', 'relayed 192.0.2.1').succeeded()
+  expect(guesses(() => ['mira', '192.0.2.2'])).toBe(10)
+  expect(guesses(() => ['mira', 'relayed 192.0.2.1'])).toBe(0)
+})
