@@ -686,6 +686,22 @@ groups:
           summary: "A relay doesn't respond, or has revoked the drive."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsWebNameRefused
+        expr: max by (job, code) (dps_problem{code="web-name-refused"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "No relay passes browsers on to the drive's web address."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
+      - alert: DpsWebCertificateFailing
+        expr: max by (job, code) (dps_problem{code="web-certificate-failing"}) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of the drive's web address can't be obtained or renewed."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsAlertsUndeliverable
         expr: max by (job, code) (dps_problem{code="alerts-undeliverable"}) > 0
         for: 1h
