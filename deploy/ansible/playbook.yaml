@@ -3,7 +3,7 @@
 #
 # `dps_package` is the path of a tarball from `npm run package`, which is on the machines already.
 #
-#   ansible-playbook -i inventory.ini playbook.yaml -e dps_package=/opt/dps-node-0.4.0.tgz
+#   ansible-playbook -i inventory.ini playbook.yaml -e dps_package=/opt/dps-node-0.5.0.tgz
 - name: Storage nodes
   hosts: dps_nodes
   become: true

@@ -81,7 +81,7 @@ export async function recordCluster(to: string): Promise<void> {
     ...(await addFiles(home)),
     ...(await addPeople(home)),
     ...(await addBuckets(home)),
-    outputs: await addGrants(home),
+    outputs: { ...(await addGrants(home)), ...(await addName(home)) },
   }
   await addDevice(home)
   await home.add('--overflow')
@@ -184,6 +184,7 @@ async function addGrants(home: Home): Promise<Record<string, string>> {
     'mv /trip /journey',
     'rm -r /journey',
     'mkdir /journey',
+    'user set kid --allow-links',
   ]
   for (const command of commands) await home.ok(command)
   const outputs = {
@@ -193,6 +194,18 @@ async function addGrants(home: Home): Promise<Record<string, string>> {
   for (const [command, part] of Object.entries(outputs))
     expect(await home.ok(command)).toContain(part)
   return outputs
+}
+
+/** Adds a publication with a name that has moved once. */
+async function addName(home: Home): Promise<Record<string, string>> {
+  const site = join(RECORDED_AT, 'site')
+  for (const text of ['first', 'second']) {
+    writeTree(site, { 'index.html': text })
+    await home.ok(`publish -r ${site} --as blog`)
+  }
+  rmSync(site, { recursive: true })
+  expect(await home.ok('pin ls')).toContain('blog')
+  return { 'pin ls': 'blog' }
 }
 
 async function addBuckets({ peer }: Home): Promise<Pick<ClusterFacts, 's3Key' | 's3Answers'>> {

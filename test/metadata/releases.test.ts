@@ -6,7 +6,7 @@ import { COMMANDS } from '../../src/metadata/commands/table.js'
 import { RELEASES } from '../../src/metadata/state-machine/feature-level.js'
 
 /** Add a line for each published release, and never change one. */
-const PUBLISHED = ['d43c484b2b87e71f', '7eb0fcb3bfe1fb87', 'a394d0131dcda400']
+const PUBLISHED = ['d43c484b2b87e71f', '7eb0fcb3bfe1fb87', 'a394d0131dcda400', 'b67ba818717f7407']
 
 test('the entries of published releases never change', () => {
   const hashes = RELEASES.map((release) => hash('sha256', JSON.stringify(release)).slice(0, 16))
