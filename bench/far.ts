@@ -9,7 +9,7 @@
  * `BENCH_JOBS` selects from {@link JOBS}. `BENCH_SLOWER=5` makes the line five times slower in both
  * delay and rate, so that CPU time counts a fifth. See `bench/README.md` for the other variables.
  */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import fs from 'node:fs'
 import path from 'node:path'
@@ -42,6 +42,7 @@ import { hasChromium, uploadInBrowser } from './web-upload.js'
 const SLOWER = Number(process.env.BENCH_SLOWER ?? 1)
 const FAR = { roundTripMs: 80 * SLOWER, bitsPerSecond: 50e6 / SLOWER }
 const LARGE_BYTES = scaled(100e6)
+const hasPebble = spawnSync('pebble', ['-h']).error === undefined
 const API_PORT = 4180
 const TIMEOUT_MS = 600_000 * SLOWER
 
@@ -62,6 +63,8 @@ interface FarJob {
   transfer: Transfer
   /** Set if the baseline doesn't have the feature. */
   isNew?: boolean
+  /** A program that the job needs, if it is not installed. */
+  lacks?: string | undefined
   peers?: { rsync?: Transfer; syncthing?: Transfer }
 }
 
@@ -82,6 +85,13 @@ const JOBS: Record<string, FarJob> = {
     musts: { 'sync of 100 MB through a relay': 0.7 },
     transfer: syncThroughRelay,
     isNew: true,
+  },
+  'relay-web': {
+    files: 'large',
+    musts: { 'a share link of 100 MB through a relay': 0.7 },
+    transfer: downloadThroughRelay,
+    isNew: true,
+    lacks: hasPebble ? undefined : 'Pebble',
   },
   ticket: {
     files: 'small',
@@ -105,6 +115,7 @@ const JOBS: Record<string, FarJob> = {
     files: 'nested',
     musts: { 'the web app uploads 200 files in 50 folders': 40 },
     transfer: uploadWithWebApp,
+    lacks: hasChromium ? undefined : 'Chromium',
   },
 }
 
@@ -137,17 +148,22 @@ class Trial {
 
   /** Starts the program at home, until the trial ends. */
   serve(...args: string[]): ChildProcess {
-    const [command, ...words] = [...this.line.prefix('home'), this.#program, ...args]
+    return this.spawn('home', args)
+  }
+
+  /** Starts a program on one side, until the trial ends. */
+  spawn(side: Side, args: string[], program = this.#program): ChildProcess {
+    const [command, ...words] = [...this.line.prefix(side), program, ...args]
     const child = track(spawn(command!, words, { stdio: ['ignore', 'pipe', 'ignore'] }))
     this.#stops.push(async () => child.kill() && once(child, 'exit'))
     return child
   }
 
-  async startNode(side: Side, listen = '/ip4/0.0.0.0/tcp/4101') {
+  async startNode(side: Side, listen = '/ip4/0.0.0.0/tcp/4101', env = {}) {
     const node = await startNode({
       ...{ program: [this.#program], prefix: this.line.prefix(side) },
       ...{ dataDir: path.join(this.root, side), api: `127.0.0.1:${API_PORT}` },
-      listen,
+      ...{ listen, env },
     })
     this.#stops.push(node.stop)
     return node
@@ -231,6 +247,50 @@ async function syncThroughRelay(trial: Trial): Promise<number[]> {
   return [took]
 }
 
+/** The relay is beside the browser, so the drive's connection to it crosses the line. */
+async function downloadThroughRelay(trial: Trial): Promise<number[]> {
+  const name = 'drive.example.org'
+  const [certificate, privateKey, config] = ['cert.pem', 'key.pem', 'pebble.json'].map((file) =>
+    path.join(trial.root, file),
+  ) as [string, string, string]
+  const request =
+    'req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -addext subjectAltName=IP:127.0.0.1'
+  await execute('openssl', [...request.split(' '), '-keyout', privateKey, '-out', certificate])
+  const pebble = { listenAddress: '127.0.0.1:14000', certificate, privateKey, tlsPort: 443 }
+  fs.writeFileSync(config, JSON.stringify({ pebble }))
+  const dns = ['-defaultIPv4', ADDRESSES.away, '-defaultIPv6', '']
+  trial.spawn('home', dns, 'pebble-challtestsrv').stdout!.resume()
+  const flags = ['PEBBLE_VA_NOSLEEP=1', 'pebble', '-config', config, '-dnsserver', '127.0.0.1:8053']
+  trial.spawn('home', flags, 'env').stdout!.resume()
+
+  const onRelay = ['--json', '--data-dir', path.join(trial.root, 'relay')]
+  await once(trial.spawn('away', ['relay', 'serve', ...onRelay]).stdout!, 'data')
+  const { code } = JSON.parse(
+    await trial.run('away', ['relay', 'invite', '--web', name, ...onRelay]),
+  )
+  await trial.startNode('home', undefined, { NODE_EXTRA_CA_CERTS: certificate })
+  const acme = `https://${pebble.listenAddress}/dir`
+  await trial.dps('home', 'relay', 'add', code, '--web', name, '--acme', acme, '--yes')
+  const source = path.join(trial.source, '0')
+  await trial.dps('home', 'put', source, '/file')
+  const [, secret] = /#share=(\S+)/.exec(await trial.dps('home', 'share', '/file'))!
+  const curl = [
+    'curl',
+    '-sSfk',
+    '--noproxy',
+    '*',
+    '--resolve',
+    `${name}:443:127.0.0.1`,
+    '-o',
+    trial.copy,
+  ]
+  const [command, ...words] = [...trial.line.prefix('away'), ...curl]
+  const url = `https://${name}/v1/shared/${secret}`
+  const took = await seconds(() => execute(command!, [...words, url]))
+  await execute('cmp', [source, trial.copy])
+  return [took]
+}
+
 async function putTwice(trial: Trial, put: (words: string[]) => Promise<unknown>) {
   const timed = () => seconds(() => put(['put', '-r', trial.source, '/files']))
   const took = [await timed(), await timed()]
@@ -307,8 +367,11 @@ export async function run(): Promise<void> {
   if (process.platform !== 'linux' || process.getuid!() !== 0)
     return note('skipped, because only root on Linux can make network namespaces')
   const names = selected('BENCH_JOBS', Object.keys(JOBS))
-  if (!hasChromium) note('web is skipped, because Chromium is not installed')
-  const jobs = names.filter((name) => hasChromium || name !== 'web').map((name) => JOBS[name]!)
+  const jobs = names.flatMap((name) => {
+    const job = JOBS[name]!
+    if (job.lacks) note(`${name} is skipped, because ${job.lacks} is not installed`)
+    return job.lacks ? [] : [job]
+  })
   const programs = await executables()
   const peers = (WITH_PEERS ? (['rsync', 'syncthing'] as const) : []).filter((peer) => {
     const isInstalled = versionOf(peer, '--version', /\d/) !== undefined
