@@ -311,6 +311,13 @@ export interface ApiServerInit extends SendersInit {
   stopGraceMs?: number
 }
 
+/**
+ * Marks a connection on which only share links are served. It is a property, because a request of
+ * HTTP/2 sees its socket through a proxy.
+ */
+const LINKS_ONLY = Symbol('links only')
+const isLinksOnly = (socket: object) => Reflect.get(socket, LINKS_ONLY) === true
+
 const DEFAULT_PORT = 4180
 /**
  * Maximum time to wait for the first TLS certificate. Without a quorum, obtaining one can take
@@ -345,8 +352,6 @@ export class ApiServer implements Part {
   readonly #unaryMethods: ReadonlyMap<string, ApiMethod>
   readonly #connectionInit: CallConnectionInit
   readonly #connections = new Set<CallConnection>()
-  /** The tunneled connections on which only share links are served. */
-  readonly #linksOnly = new WeakSet<Duplex>()
   readonly #thumbnails: Thumbnails | undefined
   readonly #captureTimes: CaptureTimes | undefined
   readonly #indexer: CaptureTimeIndexer | undefined
@@ -561,7 +566,7 @@ export class ApiServer implements Part {
         { ...listening, ...init.s3Address, plainHttpFrom },
       )
     }
-    const httpFor = ({ socket }: HttpRequest) => (this.#linksOnly.has(socket) ? forLinks : forAll)
+    const httpFor = ({ socket }: HttpRequest) => (isLinksOnly(socket) ? forLinks : forAll)
     const handlers: ApiListenerHandlers = {
       connection: (socket) => connections.add(socket),
       request: (request, response) => httpFor(request).handle(request, response),
@@ -569,7 +574,7 @@ export class ApiServer implements Part {
         httpFor(request).handle(request, response, () =>
           (response as ServerResponse).writeContinue(),
         ),
-      calls: (socket) => (this.#linksOnly.has(socket) ? socket.destroy() : this.#connect(socket)),
+      calls: (socket) => (isLinksOnly(socket) ? socket.destroy() : this.#connect(socket)),
     }
     const admits = (address: string) => this.#lan.admits(address)
     this.#listener = new ApiListener(handlers, { ...listening, admits })
@@ -674,7 +679,7 @@ export class ApiServer implements Part {
    * @param options.allowsLogin if false, only share links are served on it
    */
   accept(socket: Duplex, from: string, { allowsLogin }: { allowsLogin: boolean }): void {
-    if (!allowsLogin) this.#linksOnly.add(socket)
+    Reflect.set(socket, LINKS_ONLY, !allowsLogin)
     this.#listener.accept(socket, from)
   }
 

@@ -411,11 +411,11 @@ export interface NodeStatus {
   /** The drive's relays. Omitted for callers with a scope. */
   relays?: RelayStatus[]
   /** The drive's web address. Omitted if it has none, and for callers with a scope. */
-  web?: WebStatus | undefined
+  web?: WebAddressStatus | undefined
 }
 
 /** The address at which browsers reach the drive through its relays. See `WebAddress` in the API. */
-export interface WebStatus {
+export interface WebAddressStatus {
   url: string
   allowsLogin: boolean
   otherMember: string
@@ -428,11 +428,11 @@ export interface WebStatus {
 
 /** Reads and changes the drive's web address. */
 export interface WebControl {
-  status(): WebStatus | undefined
+  status(): WebAddressStatus | undefined
   set(
     request: WebRequest & { dryRun: boolean },
     options: CallOptions,
-  ): Promise<WebStatus | undefined>
+  ): Promise<WebAddressStatus | undefined>
 }
 
 /** Changes the relays through which the drive can be reached. */

@@ -19,7 +19,7 @@ import {
   type Table,
   withDeadline,
 } from '../base/index.js'
-import { WebCertificate, type WebControl, type WebStatus } from '../gateway/index.js'
+import { type WebAddressStatus, WebCertificate, type WebControl } from '../gateway/index.js'
 import type { Fact } from '../health/index.js'
 import {
   type Cluster,
@@ -100,7 +100,7 @@ export class DriveWeb implements Part, WebControl {
   }
 
   /** Describes the address according to this node's replica. Undefined if the drive has none. */
-  status(): WebStatus | undefined {
+  status(): WebAddressStatus | undefined {
     const { state, members, claims, peerId, clock } = this.#components
     const view = state()
     const address = view && readWebAddress(view)
@@ -132,7 +132,11 @@ export class DriveWeb implements Part, WebControl {
     const { failure, expiresAtMs } = certificate
     if (failure === undefined) return []
     const what = `can't ${expiresAtMs ? 'renew the' : 'get a'} certificate from ${failure.message}`
-    const hint = `check that ${subject} points to the relay, and that port 443 is open there; to retry at once, run: ${webCommand(address)}`
+    const advice =
+      failure.code === 'FAILED_PRECONDITION'
+        ? `check that ${subject} points to the relay, and that port 443 is open there`
+        : 'the node retries after a few minutes at first, and later twice a day'
+    const hint = `${advice}; to retry at once, run: ${webCommand(address)}`
     const cause = new DpsError(failure.code, what, { hint })
     const leftMs = expiresAtMs && expiresAtMs - this.#components.clock.now()
     return [{ code: 'web-certificate-failing', subject, cause, leftMs: Math.max(0, leftMs ?? 0) }]
@@ -148,7 +152,7 @@ export class DriveWeb implements Part, WebControl {
   async set(
     request: WebRequest & { dryRun: boolean },
     options: AbortOptions,
-  ): Promise<WebStatus | undefined> {
+  ): Promise<WebAddressStatus | undefined> {
     const { metadata, claims, peerId } = this.#components
     const web = request.name === '' ? undefined : { ...validated(request), peerId }
     if (web !== undefined) {
@@ -210,10 +214,8 @@ export class DriveWeb implements Part, WebControl {
     await claims.use({
       name: address.name,
       onClaimed: () => certificate.onReachable(),
-      accept: (socket, from) => {
-        const secured = certificate.secure(socket)
-        if (secured !== undefined) serve(secured, from, address)
-      },
+      accept: (socket, from) =>
+        certificate.secure(socket, (secured) => serve(secured, from, address)),
     })
   }
 }

@@ -177,7 +177,7 @@ export async function startApi(
       monitor: scripted(fakes.monitor),
       alerts: scripted(undefined),
       relays: scripted(fakes.relays),
-      webAddress: scripted({ status: () => undefined, ...fakes.webAddress }),
+      webAddress: scripted(fakes.webAddress, { status: () => undefined }),
       buckets: scripted(fakes.buckets) as Buckets,
       hashes: new HashPool(),
       pathLocks: scripted(undefined),

@@ -271,9 +271,10 @@ function alike(behave: (call: Entered) => Promise<never>) {
       'ipfs',
       'keptFolders',
       'relays',
-      'webAddress',
     ].map((part) => [part, service]),
   ) as Fakes
+  // Its other method is synchronous, and other calls use it.
+  fakes.webAddress = { set: Reflect.get(service, 'set') }
   return { fakes, entered }
 }
 

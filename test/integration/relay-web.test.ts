@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
+import { connect as connectHttp2 } from 'node:http2'
 import { type RequestOptions, request } from 'node:https'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { buffer } from 'node:stream/consumers'
@@ -13,7 +14,7 @@ import { MIB, randomBytes } from '../support/data.js'
 import { hasPebble, startPebble } from '../support/pebble.js'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
 import { spawnRelay } from '../support/relays.js'
-import { cleanUp, eventually } from '../support/temp.js'
+import { bounded, cleanUp, eventually } from '../support/temp.js'
 import { freePort, TestCluster } from '../support/test-cluster.js'
 import { browserOn, hasBrowser, hasCertutil, openPage, putFiles, trusting } from '../web/browser.js'
 
@@ -56,7 +57,9 @@ async function share(node: TestNode, path: string, ...flags: string[]) {
 /** Forwards a new port to `target`, and records all bytes in both directions. */
 async function capture(target: number) {
   const pieces: Buffer[] = []
+  let connections = 0
   const server = createServer((caller) => {
+    connections++
     const callee = connect(target, '127.0.0.1')
     for (const [from, to] of [
       [caller, callee],
@@ -68,7 +71,11 @@ async function capture(target: number) {
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   cleanUp(() => void server.close())
-  return { port: (server.address() as AddressInfo).port, bytes: () => Buffer.concat(pieces) }
+  return {
+    port: (server.address() as AddressInfo).port,
+    bytes: () => Buffer.concat(pieces),
+    connections: () => connections,
+  }
 }
 
 const problemsOf = async (node: TestNode) =>
@@ -102,6 +109,8 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
         page.getByText('Download', { exact: true }).first().click(),
       ])
       expect(readFileSync(await download.path(), 'utf8')).toBe(content)
+      // With six connections each, five browsers on one network would reach the relay's limit.
+      expect(outside.connections()).toBeLessThan(4)
       const bare = await openPage(`https://${NAME}/`, { browser })
       await bare.page.getByText('This address only opens share links.').waitFor()
 
@@ -123,7 +132,7 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     const { code } = await relay.invite('--web', NAME)
     const refused = await home.run(['relay', 'add', code, '--web', NAME, '--acme', pebble.url])
     expect(refused.stderr).toMatch(
-      / {2}\/photos \(share link\)\n.*must trust the relay's operator.*\n.*terms/,
+      / {2}\/photos \(share link \w+\)\n.*must trust the relay's operator.*\n.*terms/,
     )
     expect(pebble.orders()).toBe(0)
     await home.ok(['relay', 'add', code, '--web', NAME, ...flags])
@@ -142,6 +151,11 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
       '/bucket/key',
     ]
     for (const path of closed) expect((await get(path, owner)).status, path).toBe(403)
+    const session = connectHttp2(`https://127.0.0.1:${port}`, { servername: NAME, ca: pebble.root })
+    cleanUp(() => session.destroy())
+    session.on('error', () => {})
+    const stream = session.request({ ':path': closed[0], ':authority': NAME, ...owner.headers })
+    expect((await bounded('a response', once(stream.resume(), 'response')))[0][':status']).toBe(403)
     // Our own client doesn't use HTTP for small calls.
     const calls = connectTls({ host: '127.0.0.1', port, servername: NAME, ca: pebble.root })
     await once(calls, 'secureConnect')
@@ -207,7 +221,7 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     expect(`${(await get(files, { servername: 'ben.example.org' })).bytes}`).toBe('of ben')
     expect((await get(files)).status).toBe(401)
 
-    await relay.run('allow', 'anna', 'none')
+    await relay.run('allow', 'anna', 'off')
     await eventually('it is a problem', async () =>
       (await problemsOf(anna)).includes('web-name-refused'),
     )
@@ -231,7 +245,8 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     expect(pebble.orders()).toBe(2)
 
     await pebble.stop()
-    const failing = /can't renew the certificate from [^"]*ECONNREFUSED.*web-certificate-failing/
+    const failing =
+      /can't renew the certificate from [^"]*ECONNREFUSED.*the node retries.*web-certificate-failing/
     await eventually('it is a problem', async () => failing.test(await problemsOf(home)))
   })
 
@@ -255,6 +270,7 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
       /can't get a certificate from .*Failed to connect.*\n.*points to the relay/,
     )
     expect((await home.run(['relay', 'ls'])).stdout).toContain('not working')
+    expect((await home.ok(['share', '/'])).stderr).toContain("the link doesn't work at the moment")
     expect(pebble.orders()).toBe(1)
   })
 

@@ -72,7 +72,16 @@ export const share: CliCommand = async (context, [path], options) => {
     context.note(
       `the link works on your local network; browsers show a security warning until they trust the certificate at ${url}/#trust`,
     )
-  }
+  } else await warnIfNotServed(context, url)
+}
+
+/** Warns if this is the drive's web address, and the node knows that it doesn't work. */
+async function warnIfNotServed(context: CommandContext, url: string): Promise<void> {
+  const { client } = await context.running()
+  // The link exists, so nothing may fail the command now.
+  const { web } = (await client.node.status({}, { signal: context.signal }).catch(() => {})) ?? {}
+  if (web?.url === url && web.otherMember === '' && !web.isServing)
+    context.note("warning: the link doesn't work at the moment; see why with: dps-node relay ls")
 }
 
 export const HOW_TO_LET_OTHERS_IN = 'open the drive to your network with: dps-node web --lan'

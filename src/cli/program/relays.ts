@@ -85,7 +85,7 @@ export function addRelayCommands({ act, leaf, group }: Build): void {
   act(
     add(
       'allow <household> <name>',
-      'allow a household to serve browsers at a DNS name; "none" withdraws that',
+      'allow a household to serve browsers at one DNS name; "off" withdraws that',
       'allow anna drive.example.org',
     ),
     async () => (await operator()).relayAllow,

@@ -70,7 +70,7 @@ async function addToDrive(context: CommandContext, code: string, confirm: Confir
   const request = { code, ...(redeemed && { credential: redeemed.credential }) }
   const { relay } = await client.cluster.addRelay({ ...request, dryRun: true }, { signal })
   await confirm([
-    `Through ${shown(relay!.name)}, anyone on the internet can connect to the drive's machines, and learn their public address. Neither they nor the relay can read your private files.`,
+    `Through ${shown(relay!.name)}, anyone on the internet can connect to the drive's machines, and learn their public address. That gives neither them nor the relay access to your private files.`,
     ...(await exposureOf(context, client)),
   ])
   const added = (await client.cluster.addRelay(request, { signal })).relay!
@@ -183,7 +183,10 @@ export const relayList: CliCommand = async (context) => {
     ]
     context.table(rows, 2)
     const visible = context.remote ? ' that this token may see' : ''
-    if (rows.length === 0) context.note(`there are no relays${visible}; see: dps-node relay --help`)
+    if (context.isDevice)
+      context.note("a device doesn't list the drive's relays; see: dps-node status")
+    else if (rows.length === 0)
+      context.note(`there are no relays${visible}; see: dps-node relay --help`)
   }
   const isWebDown = web !== undefined && web.otherMember === '' && !web.isServing
   return ofDrive.every(({ isConnected }) => isConnected) && !isWebDown ? 0 : EXIT_PARTIAL
@@ -208,6 +211,8 @@ export const relayRemove: CliCommand = async (context, [argument]) => {
       })
     if (web !== undefined && (await driveStatus(context)).web === undefined)
       context.noteAsIs(`note: it was the last relay, so links to ${web.url} no longer work`)
+    else if (web !== undefined)
+      context.noteAsIs(`note: ${web.url} works only if it points to another relay that allows it`)
   } else if (!wasOwn) {
     throw new DpsError('NOT_FOUND', `this machine has no relay named ${shown(given)}`, {
       hint: 'list the relays with: dps-node relay ls',

@@ -13,7 +13,7 @@ import { tilde, usageError } from '../output/errors.js'
 import { humanBytes, localTime, shown } from '../output/format.js'
 import { READY_LINE } from '../output/ready-line.js'
 import { relayFolderOf } from './folder.js'
-import { webNameOf } from './web.js'
+import { isOff, webNameOf } from './web.js'
 
 const DEFAULT_LIMIT_BYTES = 12 * 2 ** 20
 const DEFAULT_TTL_MS = 7 * DAY_MS
@@ -136,14 +136,17 @@ interface InviteOptions {
 /** Runs `relay allow`: sets or withdraws the name at which browsers may reach a household. */
 export const relayAllow: CliCommand = async (context, [given, wanted]) => {
   context.requireOwnNode('relay allow')
-  const webName = wanted === 'none' ? '' : webNameOf(wanted)
+  const webName = isOff(wanted) ? '' : webNameOf(wanted)
   const { store, ids } = await householdNamed(context, String(given))
   await checkUnused(store, webName, String(given))
+  const before = await store.webNameOf(ids[0]!)
   for (const id of ids) await store.allowWebName(id, webName)
   if (context.json) context.value({ event: 'allowed', name: given, webName })
   else if (webName === '') context.line(`browsers can no longer reach ${given} through this relay`)
   else {
-    context.line(`${given} may now use ${webName}`)
+    context.line(
+      `${given} may now use ${webName}${before && before !== webName ? `, and no longer ${before}` : ''}`,
+    )
     context.noteAsIs(`at home, run: dps-node relay web ${webName}`)
     context.noteAsIs(webNeeds(webName))
   }
@@ -174,7 +177,7 @@ async function checkUnused(store: HouseholdStore, webName: string, household: st
   const owner = (await store.list()).find((it) => it.webName === webName && it.name !== household)
   if (webName === '' || owner === undefined) return
   throw new DpsError('ALREADY_EXISTS', `${webName} belongs to ${owner.name}`, {
-    hint: `first run: dps-node relay allow ${owner.name} none`,
+    hint: `first run: dps-node relay allow ${owner.name} off`,
   })
 }
 

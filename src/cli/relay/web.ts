@@ -10,7 +10,7 @@ import { confirming, listed } from './consent.js'
 /** Runs `relay web`: says what becomes reachable, asks, and sets the drive's web address. */
 export const relayWeb: CliCommand = async (context, [given], options) => {
   const { signal } = context
-  const request = given === 'off' ? undefined : webRequestOf(given, options)
+  const request = isOff(given) ? undefined : webRequestOf(given, options)
   const { client } = await context.running()
   if (request === undefined) {
     await client.cluster.setWebAddress({}, { signal })
@@ -22,6 +22,11 @@ export const relayWeb: CliCommand = async (context, [given], options) => {
   const confirm = confirming(context, options, 'the web address was not set')
   await confirm(await webExposure(context, request))
   return await setWebAddress(context, request)
+}
+
+/** Checks whether an argument stands for no name. */
+export function isOff(given: unknown): boolean {
+  return given === 'off' || given === 'none'
 }
 
 /** Parses a DNS name on the command line, and throws a usage error if it is not one. */
@@ -58,8 +63,8 @@ export async function webExposure(context: CommandContext, request: WebRequest):
   const { web, publicBuckets } = await client.node.status({}, { signal })
   const links = await listed(
     tokens.filter(({ share }) => share !== ''),
-    ({ paths, share }) =>
-      `${shown(paths[0] ?? '')} (${share === 'drop' ? 'upload' : 'share'} link)`,
+    ({ id, paths, share }) =>
+      `${shown(paths[0] ?? '')} (${share === 'drop' ? 'upload' : 'share'} link ${id})`,
     'share',
   )
   const buckets = publicBuckets.map(({ path }) => `  ${shown(path)} (public bucket)`)
@@ -77,6 +82,7 @@ export async function webExposure(context: CommandContext, request: WebRequest):
           ...buckets,
         ]
       : []),
+    ...(web?.allowsLogin && !allowsLogin ? ['The login, S3 and WebDAV are closed there.'] : []),
     ...(web && web.url !== `https://${name}` ? [`Links to ${web.url} stop working.`] : []),
     `warning: unlike devices, browsers must trust the relay's operator, who could get a certificate for ${name} and then read what they send and receive${allowsLogin ? ', including passwords' : ''}`,
     `You agree to the terms of ${authority}, which issues the certificate. The name appears in public certificate logs.`,

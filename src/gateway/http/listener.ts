@@ -12,7 +12,7 @@
  * Other machines must use TLS unless they are listed in `plainHttpFrom`. Their plain HTTP/1.1
  * requests are redirected to HTTPS, and their other unencrypted connections are closed. Connections
  * that are tunneled through an encrypted transport, such as those of devices, enter through
- * `accept` and count like any other, but may use only HTTP/1.1 or our own protocol.
+ * `accept` and count like any other, but can't start TLS there.
  *
  * Silent peers must not hold connections forever. Protocol detection, the TLS handshake and request
  * headers all have a timeout, and dead peers are detected by TCP keepalive and HTTP/2 pings.
@@ -171,7 +171,7 @@ export class ApiListener {
         if (preface === undefined) {
           toHttp1.call(this.#http1, socket)
           keepPaused(socket)
-          if (this.#carried.has(socket) && !('encrypted' in socket)) freeParsed(socket)
+          if (this.#carried.has(socket) && !isTls(socket)) freeParsed(socket)
           return
         }
         // The HTTP/1.1 server allows half-open sockets. The other two protocols must not, or they
@@ -183,10 +183,11 @@ export class ApiListener {
       const needsTls = !isFromHere(socket) && !plainHttpFrom.has(unmapped(socket.remoteAddress))
       this.#detectProtocol(socket, (preface) => {
         if (this.#carried.has(socket)) {
-          // TLS and HTTP/2 would wrap the socket and lose the sender name under which it is
-          // tracked.
-          if (preface === undefined || preface === CALLS_PREFACE) serve(socket, preface)
-          else socket.destroy()
+          // TLS would wrap the socket and lose the sender name under which it is tracked. So would
+          // HTTP/2, unless it is a TLS socket already.
+          const isWrapped = preface === TLS_PREFACE || (preface === HTTP2_PREFACE && !isTls(socket))
+          if (isWrapped) socket.destroy()
+          else serve(socket, preface)
           return
         }
         // Without a certificate, a TLS handshake goes to the HTTP/1.1 server, which rejects it as a
@@ -402,6 +403,10 @@ export class ApiListener {
 export function urlOf(host: string, port: number): string {
   const name = { '0.0.0.0': '127.0.0.1', '::': '[::1]' }[host] ?? host
   return `http://${name.includes(':') && !name.startsWith('[') ? `[${name}]` : name}:${port}`
+}
+
+function isTls(socket: Duplex): boolean {
+  return 'encrypted' in socket
 }
 
 /** Returns a key that identifies a connection by its remote address and port. */

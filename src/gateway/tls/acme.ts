@@ -38,7 +38,8 @@ const orders = new SerialQueue()
 /**
  * Orders a certificate for a new P-256 key. It runs until the server has decided or `signal` aborts.
  *
- * @throws UNAVAILABLE with the server's explanation, or with the network error
+ * @throws FAILED_PRECONDITION if the challenge has failed, UNIMPLEMENTED if the server doesn't offer
+ *   it, and otherwise UNAVAILABLE. Each has the server's explanation, or the network error
  */
 export function orderCertificate(
   order: CertificateOrder,
@@ -51,7 +52,8 @@ export function orderCertificate(
     } catch (cause) {
       signal.throwIfAborted()
       const { host } = new URL(order.acmeUrl)
-      throw new DpsError('UNAVAILABLE', `${host}: ${toDpsError(cause).message}`, { cause })
+      const code = cause instanceof DpsError ? cause.code : 'UNAVAILABLE'
+      throw new DpsError(code, `${host}: ${toDpsError(cause).message}`, { cause })
     }
   })
 }
@@ -76,7 +78,8 @@ async function run(
   for (const authorization of await client.getAuthorizations(created)) {
     if (authorization.status === 'valid') continue
     const challenge = authorization.challenges.find(({ type }) => `${type}` === 'tls-alpn-01')
-    if (challenge === undefined) throw new Error('it does not offer the challenge tls-alpn-01')
+    if (challenge === undefined)
+      throw new DpsError('UNIMPLEMENTED', 'it does not offer the challenge tls-alpn-01')
     const proof = await client.getChallengeKeyAuthorization(challenge)
     const [, cert] = await acme.crypto.createAlpnCertificate(authorization, proof, key)
     onChallenge({ cert: cert.toString(), key })
@@ -103,7 +106,7 @@ async function withRetries<T>(read: () => Promise<T>, signal: AbortSignal): Prom
 }
 
 /**
- * Finds or creates the account. If it exists, the library goes on to send an empty update, which
+ * Finds or creates the account. If it exists, the library then sends an empty update, which
  * Pebble rejects (findings/acme-client-empty-account-update.sh). By then the account has been found.
  */
 async function openAccount(client: acme.Client): Promise<void> {
@@ -117,8 +120,9 @@ async function openAccount(client: acme.Client): Promise<void> {
 }
 
 /** Returns the reason for an invalid order, which servers report on its challenge or on itself. */
-async function failureOf(client: acme.Client, order: acme.Order): Promise<Error> {
+async function failureOf(client: acme.Client, order: acme.Order): Promise<DpsError> {
   const challenges = (await client.getAuthorizations(order)).flatMap((each) => each.challenges)
   const problem = [...challenges, order].find(({ error }) => error)?.error
-  return new Error((problem as { detail?: string } | undefined)?.detail ?? 'the order is invalid')
+  const { detail = 'the order is invalid' }: { detail?: string } = problem ?? {}
+  return new DpsError('FAILED_PRECONDITION', detail)
 }

@@ -8,7 +8,7 @@
  */
 import { createPrivateKey, generateKeyPairSync, X509Certificate } from 'node:crypto'
 import type { Duplex } from 'node:stream'
-import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls'
+import { createSecureContext, createServer, type SecureContext, type TLSSocket } from 'node:tls'
 import {
   type AbortOptions,
   type Clock,
@@ -48,7 +48,9 @@ interface Issued extends KeyedCertificate {
 const ACCOUNT_KEY = 'acme-account'
 const CERTIFICATE_KEY = 'web-certificate'
 const CHALLENGE_ALPN = 'acme-tls/1'
-const HTTP_ALPN = 'http/1.1'
+/** In order of preference. With HTTP/2, a browser uses one of the relay's circuits instead of six. */
+const HTTP_ALPN = ['h2', 'http/1.1', 'http/1.0']
+const HANDSHAKE_TIMEOUT_MS = 10_000
 const ORDER_TIMEOUT_MS = 3 * MINUTE_MS
 /** Let's Encrypt allows five failed validations an hour, and these delays stay within that. */
 const RETRY = { retryMinMs: 3 * MINUTE_MS, retryMaxMs: 12 * HOUR_MS }
@@ -123,23 +125,29 @@ export class WebCertificate {
   }
 
   /**
-   * Starts the server's side of TLS on a connection. Returns undefined, and closes the connection, if
-   * there is no certificate to present yet.
+   * Runs the server's side of a TLS handshake. It closes the connection if that fails, if it was the
+   * authority's challenge, or if there is no certificate yet.
    */
-  secure(socket: Duplex): TLSSocket | undefined {
-    const secureContext = this.#issued?.context ?? this.#challenge
-    if (secureContext === undefined) return void socket.destroy()
-    const chooseProtocol = ({ protocols }: { protocols: string[] }) => {
-      if (this.#challenge !== undefined && protocols.includes(CHALLENGE_ALPN)) {
-        secured.setKeyCert(this.#challenge)
+  secure(socket: Duplex, onSecured: (secured: TLSSocket) => void): void {
+    const [issued, challenge] = [this.#issued?.context, this.#challenge]
+    // Each connection gets a server, because a shared one doesn't tell which of them it has secured.
+    const server = createServer({
+      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
+      SNICallback: (_, done) => done(null, issued ?? challenge),
+      ALPNCallback(this: TLSSocket, { protocols }) {
+        if (challenge === undefined || !protocols.includes(CHALLENGE_ALPN))
+          return issued && HTTP_ALPN.find((each) => protocols.includes(each))
+        this.setKeyCert(challenge)
         return CHALLENGE_ALPN
-      }
-      return this.#issued !== undefined && protocols.includes(HTTP_ALPN) ? HTTP_ALPN : undefined
-    }
-    const options = { isServer: true, secureContext, ALPNCallback: chooseProtocol }
-    const secured = new TLSSocket(socket, options)
-    // A `close` event follows.
-    return secured.on('error', () => {})
+      },
+    })
+    server.on('tlsClientError', () => socket.destroy())
+    server.on('secureConnection', (secured) => {
+      secured.on('error', () => secured.destroy())
+      if (issued !== undefined && secured.alpnProtocol !== CHALLENGE_ALPN) onSecured(secured)
+      else secured.destroySoon()
+    })
+    server.emit('connection', socket)
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {

@@ -124,7 +124,7 @@ export class WebRelay {
     } catch (err) {
       const advice = 'free the port, allow this user to open it, or set network.relay_web_listen'
       if (!this.#hasFailedToListen)
-        log.error({ err }, `can't listen for browsers on port ${this.#address.port}; ${advice}`)
+        log.error(`can't listen for browsers: ${toDpsError(err).message}; ${advice}`)
       this.#hasFailedToListen = true
       this.#listening = undefined
       return undefined
