@@ -11,7 +11,7 @@ import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
 import { rssAnon, type SpawnOptions, spawnNode, type TestNode } from '../support/processes.js'
 import { spawnRelay, ticketIn } from '../support/relays.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-import { publishTemporarily, runTemporary } from '../support/temporary-peers.js'
+import { publishTemporarily, runTemporary, spawnTemporary } from '../support/temporary-peers.js'
 
 const listen = '/ip4/0.0.0.0/tcp/4101'
 const CHANGES_PORTS = { changesPorts: true }
@@ -142,6 +142,28 @@ describe.skipIf(!canMakeHomes())('relay', () => {
       expect(health.problems).toContainEqual(expect.objectContaining({ code: 'relay-unreachable' }))
       return true
     })
+  })
+
+  test("strangers who flood one household leave another one's sync working", async () => {
+    const { internet, at, relay, home } = await household(CHANGES_PORTS)
+    const flooded = await spawnNode({ prefix: at('v', CHANGES_PORTS), listen })
+    await flooded.ok(['relay', 'add', (await relay.invite('--limit', '128KiB')).code, '--yes'])
+    const ticket = ticketIn(await flooded.ok(['publish', fileWith(randomBytes(64 * MIB, 1))]))
+    const [prefix, before] = [at('f', CHANGES_PORTS), internet.receivedBytes('r')]
+    const get = () => ['get', ticket, '-o', join(tempDir(), 'file'), '--no-mdns']
+    const flood = Array.from({ length: 4 }, () => spawnTemporary(get(), { prefix }))
+    await eventually('the flood has begun', () => internet.receivedBytes('r') > before + MIB)
+
+    const laptop = await pairDevice(home, { prefix: at('l', CHANGES_PORTS) })
+    // At the other household's limit, this would take longer than a command may.
+    const [folder, bytes] = [tempDir(), randomBytes(24 * MIB, 2)]
+    fileWith(bytes, folder)
+    await laptop.ok(['sync', 'add', folder, '/synced'])
+    await laptop.ok(['sync', 'run'])
+    expect(sha256((await home.ok(['cat', '/synced/file'])).bytes)).toBe(sha256(bytes))
+    expect(internet.receivedBytes('r') - before - bytes.length).toBeLessThan(64 * MIB)
+    expect(rssAnon(relay.pid)).toBeLessThan(100e6)
+    await Promise.all(flood.map((each) => each.interrupt()))
   })
 
   test("a spare at a relative's joins through the relay, and is reachable there itself", async () => {
