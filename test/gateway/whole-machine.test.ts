@@ -38,7 +38,7 @@ const SCOPES: Record<string, { machine?: string; host?: string; drive?: string }
   ClusterService: {
     host: 'join leave onlyCopies recover rejoin',
     drive: `clusterStatus invite listInvitations removeInvitation promote demote remove transfer
-      markRestored showAuthority replaceAuthority addRelay removeRelay`,
+      markRestored showAuthority replaceAuthority addRelay removeRelay setWebAddress`,
   },
   DeviceService: {
     drive: `inviteDevice addAppDevice showAppLogin listDevices reportDevice askQuestion
