@@ -32,6 +32,7 @@ async function controlWith(
     protectedDisks: { list: async () => [], isRestoring: false },
     spares: { count: async () => {}, list: () => [], suggestion: () => '' },
     relays: { list: () => [] },
+    webAddress: { status: () => undefined },
     ...given,
   }
   const settings = await loadSettings({ dataDir: tempDir(), flags: {}, env: {} })
