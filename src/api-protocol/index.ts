@@ -49,4 +49,4 @@ export {
 export { checkedInteger, checkJsonEnums, fromWire, toWire } from './mapping.js'
 export * from './schema-codec.js'
 export { SHARED_KEY_CIPHERS } from './shared-key.js'
-export { LETS_ENCRYPT, type WebRequest, webCommand } from './web-address.js'
+export { LETS_ENCRYPT, type WebRequest, webCommandHint } from './web-address.js'

@@ -11,8 +11,8 @@ export interface WebRequest {
   acmeUrl: string
 }
 
-/** Returns the command that sends this request. */
-export function webCommand({ name, allowsLogin, acmeUrl }: WebRequest): string {
+/** Returns the end of a hint, with the command that sends this request. */
+export function webCommandHint({ name, allowsLogin, acmeUrl }: WebRequest): string {
   const acme = ['', LETS_ENCRYPT].includes(acmeUrl) ? '' : ` --acme ${shellWord(acmeUrl)}`
-  return `dps-node relay web ${name}${allowsLogin ? ' --login' : ''}${acme}`
+  return `run: dps-node relay web ${name}${allowsLogin ? ' --login' : ''}${acme}`
 }

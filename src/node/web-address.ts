@@ -6,7 +6,7 @@
  * is the member on which the address was set. While that is offline, another one takes over.
  */
 import type { Duplex } from 'node:stream'
-import { LETS_ENCRYPT, type WebRequest, webCommand } from '../api-protocol/index.js'
+import { LETS_ENCRYPT, type WebRequest, webCommandHint } from '../api-protocol/index.js'
 import {
   type AbortOptions,
   type Clock,
@@ -136,7 +136,7 @@ export class DriveWeb implements Part, WebControl {
       failure.code === 'FAILED_PRECONDITION'
         ? `check that ${subject} points to the relay, and that port 443 is open there`
         : 'the node retries after a few minutes at first, and later twice a day'
-    const hint = `${advice}; to retry at once, run: ${webCommand(address)}`
+    const hint = `${advice}; to retry at once, ${webCommandHint(address)}`
     const cause = new DpsError(failure.code, what, { hint })
     const leftMs = expiresAtMs && expiresAtMs - this.#components.clock.now()
     return [{ code: 'web-certificate-failing', subject, cause, leftMs: Math.max(0, leftMs ?? 0) }]

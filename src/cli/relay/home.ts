@@ -4,7 +4,7 @@
  * publishers.
  */
 import { existsSync } from 'node:fs'
-import { webCommand } from '../../api-protocol/index.js'
+import { webCommandHint } from '../../api-protocol/index.js'
 import { DpsError, toDpsError } from '../../base/index.js'
 import { type ApiClient, hasDataDir } from '../../client/index.js'
 import type { RelayGrant } from '../../network/index.js'
@@ -58,7 +58,7 @@ export const relayAdd: CliCommand = async (context, [given], options) => {
     const { message, hint } = toDpsError(error)
     context.noteAsIs(`warning: browsers can't use the relay yet: ${shown(message)}`)
     if (hint !== undefined) context.note(`hint: ${hint}`)
-    context.note(`hint: then run: ${webCommand(web)}`)
+    context.note(`hint: then ${webCommandHint(web)}`)
     return EXIT_PARTIAL
   })
 }
