@@ -29,13 +29,14 @@ async function household(bytesPerSecond = 0) {
     connectTls({ servername: NAME, socket }).on('error', () => {})
   })
   return {
-    /** Starts a machine that claims the name, and sends `response` to each browser. */
-    async machine(response: Uint8Array | string) {
+    /** Starts a machine that claims the name, and sends `response` to each browser, if it has one. */
+    async machine(response?: Uint8Array | string) {
       const { host } = await startHost({ listen: [], membersOnly: true })
       await host.relays.use([{ addr, peerId, householdId: id, secret, credential: secret }])
       const served: Duplex[] = []
       const accept = (socket: Duplex) => {
         served.push(socket)
+        if (response === undefined) return
         socket.resume().write(response)
         ;(socket as StreamSocket).destroySoon()
       }
@@ -73,4 +74,13 @@ test('a browser that sends after the machine has closed still gets the whole res
   const sending = setInterval(() => socket.writable && socket.write('more'), 100)
   await once(socket, 'close').finally(() => clearInterval(sending))
   expect((await received).equals(response)).toBe(true)
+})
+
+test("a machine closes its browsers' connections itself, and doesn't trust the relay to", async () => {
+  const { machine, browser } = await household()
+  const { web, served } = await machine()
+  browser().on('error', () => {})
+  const socket = await eventually('the browser has arrived', () => served[0])
+  await web.use(undefined)
+  expect(socket.destroyed).toBe(true)
 })

@@ -53,6 +53,8 @@ export class WebClaims {
   readonly #log: Log
   readonly #worker: PacedWorker
   readonly #claims = new Map<Connection, { relay: string; stream: Stream }>()
+  /** The connections of the site's browsers. */
+  readonly #browsers = new Set<Duplex>()
   #site: WebSite | undefined
   #refusal: DpsError | undefined
 
@@ -71,9 +73,11 @@ export class WebClaims {
     await node.handle(BROWSER_PROTOCOL, (...args) => this.#onBrowser(...args), limits)
   }
 
-  /** Replaces the site. The relays then close the connections to the earlier one. Not reentrant. */
+  /** Replaces the site, and closes the connections to the earlier one. Not reentrant. */
   async use(site: WebSite | undefined): Promise<void> {
     this.#site = undefined
+    // A relay closes them too, but a dishonest one could keep a connection that may log in.
+    for (const socket of this.#browsers) socket.destroy()
     await this.#worker.stop()
     for (const { stream } of this.#claims.values()) stream.abort(claimEnded())
     this.#claims.clear()
@@ -163,7 +167,9 @@ export class WebClaims {
       const ip = parseIp(decodeBrowserHello((await messages.read({ signal })).subarray()))
       if (site !== this.#site) throw claimEnded()
       const network = ip === undefined ? 'unknown' : networkOf(ip.toString())
-      site.accept(new StreamSocket(messages.unwrap()), `${RELAYED_SENDER}${network}`)
+      const socket = new StreamSocket(messages.unwrap())
+      this.#browsers.add(socket.once('close', () => this.#browsers.delete(socket)))
+      site.accept(socket, `${RELAYED_SENDER}${network}`)
     }).catch((error) => stream.abort(toDpsError(error)))
   }
 }
