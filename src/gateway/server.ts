@@ -5,10 +5,10 @@
  *
  * The main port serves both HTTP and our own client's multiplexed connections. Two more listeners
  * are optional: one for S3 only, and one for clients with a pre-shared key. Devices, and browsers
- * that use a relay, arrive over libp2p and are handed to the main listener through `accept`. All listeners share one
- * {@link CallRunner}, one memory budget and one connection limit, so authentication, authorization,
- * fair sharing and auditing work the same way for every protocol, and a client can't evade a limit
- * by switching ports.
+ * that use a relay, arrive over libp2p and are handed to the main listener through `accept`. All
+ * listeners share one {@link CallRunner}, one memory budget and one connection limit, so
+ * authentication, authorization, fair sharing and auditing work the same way for every protocol,
+ * and a client can't evade a limit by switching ports.
  *
  * Revocation is wired up here. When a session, token, user or S3 key is revoked, or the rights of a
  * principal change, its running calls are cancelled and its connections are closed.

@@ -26,6 +26,7 @@ import {
   type ClusterMembers,
   type Getter,
   type Metadata,
+  type NodeRecord,
   RELAYS_KEY,
   readRelays,
   readWebAddress,
@@ -35,7 +36,6 @@ import type { Log } from '../observability/index.js'
 import { parseWebName } from '../parsing/index.js'
 
 type WebAddress = NonNullable<ReturnType<typeof readWebAddress>>
-type NodeRecord = ClusterMembers['records'][number]
 
 export interface DriveWebComponents {
   peerId: string

@@ -33,6 +33,7 @@ import { CALLS_PREFACE, SHARED_KEY_CIPHERS } from '../../api-protocol/index.js'
 import { DpsError, freeParsed } from '../../base/index.js'
 import { isFromHere, Networks, unmapped } from './addresses.js'
 import type { HttpRequest, HttpResponse } from './http.js'
+import { hasTls } from './senders.js'
 
 const HTTP2_PREFACE = Buffer.from('PRI * HTTP/2.0\r\n')
 /** The start of the TLS record that contains a `ClientHello`. */
@@ -171,7 +172,7 @@ export class ApiListener {
         if (preface === undefined) {
           toHttp1.call(this.#http1, socket)
           keepPaused(socket)
-          if (this.#carried.has(socket) && !isTls(socket)) freeParsed(socket)
+          if (this.#carried.has(socket) && !hasTls({ socket })) freeParsed(socket)
           return
         }
         // The HTTP/1.1 server allows half-open sockets. The other two protocols must not, or they
@@ -185,7 +186,8 @@ export class ApiListener {
         if (this.#carried.has(socket)) {
           // TLS would wrap the socket and lose the sender name under which it is tracked. So would
           // HTTP/2, unless it is a TLS socket already.
-          const isWrapped = preface === TLS_PREFACE || (preface === HTTP2_PREFACE && !isTls(socket))
+          const isWrapped =
+            preface === TLS_PREFACE || (preface === HTTP2_PREFACE && !hasTls({ socket }))
           if (isWrapped) socket.destroy()
           else serve(socket, preface)
           return
@@ -403,10 +405,6 @@ export class ApiListener {
 export function urlOf(host: string, port: number): string {
   const name = { '0.0.0.0': '127.0.0.1', '::': '[::1]' }[host] ?? host
   return `http://${name.includes(':') && !name.startsWith('[') ? `[${name}]` : name}:${port}`
-}
-
-function isTls(socket: Duplex): boolean {
-  return 'encrypted' in socket
 }
 
 /** Returns a key that identifies a connection by its remote address and port. */

@@ -1,8 +1,9 @@
 /**
  * Stores the households that a relay has invited, as small files in its folder.
  *
- * Commands write and delete `ID.json` and `ID.web`, and only the running relay writes `ID.key`, so neither needs
- * a lock, and a revocation can't be undone by a code that is redeemed at the same moment.
+ * Commands write and delete `ID.json` and `ID.web`, and only the running relay writes `ID.key`, so
+ * neither needs a lock, and a revocation can't be undone by a code that is redeemed at the same
+ * moment.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import { mkdir, readdir } from 'node:fs/promises'
