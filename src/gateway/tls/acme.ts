@@ -3,7 +3,7 @@
  * build bundles this file separately, because few nodes need it, and only every few weeks.
  */
 import acme from 'acme-client'
-import { DpsError, delay, SerialQueue, toDpsError } from '../../base/index.js'
+import { DpsError, delay, Retries, SerialQueue, toDpsError } from '../../base/index.js'
 
 /** A certificate with its chain, and its private key, in PEM. */
 export interface KeyedCertificate {
@@ -24,7 +24,7 @@ export interface CertificateOrder {
 const REQUEST_TIMEOUT_MS = 30_000
 const POLL_MIN_MS = 500
 const POLL_MAX_MS = 5_000
-const READS_MAX = 5
+const READ_RETRY_MS = 50_000
 
 // The library's retries can't be aborted, and they replace a network error with a TypeError
 // (findings/acme-client-hides-network-errors.sh). The caller retries instead.
@@ -95,14 +95,14 @@ async function run(
 
 /** Retries a read, because starting over would waste one of the few certificates allowed a week. */
 async function withRetries<T>(read: () => Promise<T>, signal: AbortSignal): Promise<T> {
-  for (let attempt = 1; attempt < READS_MAX; attempt++) {
+  const retries = new Retries({ forMs: READ_RETRY_MS, onOutage: () => {}, signal })
+  for (;;) {
     try {
       return await read()
-    } catch {
-      await delay(attempt * POLL_MAX_MS, { signal })
+    } catch (error) {
+      await retries.waitBeforeRetry(error)
     }
   }
-  return read()
 }
 
 /**
