@@ -102,9 +102,11 @@ export class ReservedConnections {
    */
   async openShared(peerId: string, protocol: string, signal: AbortSignal): Promise<Stream> {
     const { libp2p, routes } = this.#init
-    for (let left = ATTEMPTS_MAX + this.#openOf(peerId).length; left > 0; left--) {
+    const tried = new Set<Connection>()
+    for (let dials = 0; dials < ATTEMPTS_MAX; ) {
       const open = this.#openOf(peerId)
-      const free = open.find((connection) => !this.#reserved.has(connection))
+      const free = open.find((each) => !this.#reserved.has(each) && !tried.has(each))
+      if (free === undefined) dials++
       const dial = (signal: AbortSignal) =>
         open.length > 0
           ? this.#dialAnother(peerId, signal)
@@ -112,6 +114,7 @@ export class ReservedConnections {
       const connection = free ?? (await routes.connect({ peerId, asksMembers: true }, signal, dial))
       if (this.#reserved.has(connection)) continue
       this.#shared.add(connection)
+      tried.add(connection)
       try {
         return await openStreamOn(connection, protocol, { signal })
       } catch (error) {
