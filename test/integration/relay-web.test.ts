@@ -11,10 +11,13 @@ import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { describe, expect, test } from 'vitest'
 import { CALLS_PREFACE } from '../../src/api-protocol/index.js'
 import { MIB, randomBytes } from '../support/data.js'
+import { invite, startMachine } from '../support/household.js'
 import { hasPebble, startPebble } from '../support/pebble.js'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
+import { recover, untilOnSpare } from '../support/recovery.js'
 import { spawnRelay } from '../support/relays.js'
 import { bounded, cleanUp, eventually } from '../support/temp.js'
+import { runTemporary } from '../support/temporary-peers.js'
 import { freePort, TestCluster } from '../support/test-cluster.js'
 import { browserOn, hasBrowser, hasCertutil, openPage, putFiles, trusting } from '../web/browser.js'
 
@@ -298,6 +301,41 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     )
     expect(pebble.orders()).toBe(2)
   }, 240_000)
+
+  test('after a spare has taken over, the old server gives the name up', async () => {
+    const { pebble, get, attach } = await internet()
+    const server = await startMachine('server', { env: pebble.env })
+    const spare = await startMachine('desktop', { env: pebble.env })
+    await spare.ok(['cluster', 'join', await invite(server)])
+    await attach(server)
+    await untilOnSpare(server)
+    await spare.stop()
+    await server.stop()
+    await recover(spare)
+
+    // It doesn't know yet that it was replaced, and gets the name first.
+    await server.start()
+    await eventually('the old server serves', () => get('/icon.svg'))
+    await spare.start()
+    await spare.ok(['put', '-', '/new.txt'], { input: 'on the spare' })
+    const { files } = await share(spare, '/new.txt')
+    const isServed = async () => `${(await get(files)).bytes}` === 'on the spare'
+    await eventually('the spare serves', isServed, { timeoutMs: 120_000 })
+  })
+
+  test("a limited user's links use the address, but only an admin sees or changes it", async () => {
+    const { pebble, flags, attach } = await internet()
+    const home = await spawnNode({ env: pebble.env })
+    await attach(home)
+    await home.ok(['mkdir', '/kid'])
+    const created = await home.ok(['token', 'create', '--path', '/kid', '--json'])
+    const env = { DPS_NODE: home.api, DPS_TOKEN: JSON.parse(created.stdout).token }
+    const asKid = (...words: string[]) => runTemporary(words, { env })
+    expect((await asKid('share', '/kid')).stdout).toContain(`https://${NAME}/#share=`)
+    expect(JSON.parse((await asKid('status', '--json')).stdout)).not.toHaveProperty('web')
+    for (const words of [['off'], [NAME, '--login', ...flags]])
+      expect((await asKid('relay', 'web', ...words)).stderr).toContain('not an admin')
+  })
 
   test('browsers that stop reading lose nothing, and hold up nobody', async () => {
     const { pebble, get, open, attach } = await internet()
