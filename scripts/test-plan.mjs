@@ -43,7 +43,7 @@ const NEW_FILE_SECONDS = 60
 /** When the average shard would take longer than this, shards are added. */
 const SHARD_SECONDS_MAX = 600
 /**
- * How long the shards of a plain `.ci/run` may take together. It runs at least a third of them
+ * How long the shards of a plain `.ci/run` may take together. It runs at least a fifth of them
  * anyway.
  */
 const BUDGET_SECONDS = 1500
@@ -107,7 +107,7 @@ export function shards(
 
 /**
  * Returns the numbers, from 1, of the shards that a plain `.ci/run` runs. They are evenly spaced,
- * so that each run has tests of several kinds, and any three successive commits together run all
+ * so that each run has tests of several kinds, and any five successive commits together run all
  * shard numbers.
  *
  * @param {number} commits how many commits lead to the one under test
@@ -115,7 +115,7 @@ export function shards(
 export function dueShards(commits, all = shards()) {
   const average = all.reduce((sum, { seconds }) => sum + seconds, 0) / all.length
   const fitting = Math.floor(BUDGET_SECONDS / average)
-  const count = Math.min(all.length, Math.max(Math.ceil(all.length / 3), fitting))
+  const count = Math.min(all.length, Math.max(Math.ceil(all.length / 5), fitting))
   const numberOf = (at) => ((commits + Math.floor((at * all.length) / count)) % all.length) + 1
   return Array.from({ length: count }, (_, at) => numberOf(at)).sort((a, b) => a - b)
 }

@@ -91,14 +91,15 @@ test('suites: the shards have similar durations', () => {
 test.for([
   { count: 3, seconds: 200, due: 3 },
   { count: 6, seconds: 350, due: 4 },
-  { count: 9, seconds: 600, due: 3 },
-  { count: 24, seconds: 590, due: 8 },
+  { count: 9, seconds: 600, due: 2 },
+  { count: 15, seconds: 520, due: 3 },
+  { count: 24, seconds: 590, due: 5 },
 ])(
-  'suites: of $count shards, $due are due, and three commits run all',
+  'suites: of $count shards, $due are due, and five commits run all',
   ({ count, seconds, due }) => {
     const all = Array.from({ length: count }, () => ({ paths: [], seconds }))
     for (let commit = 0; commit < count; commit++) {
-      const runs = [0, 1, 2].map((later) => dueShards(commit + later, all))
+      const runs = [0, 1, 2, 3, 4].map((later) => dueShards(commit + later, all))
       expect(new Set(runs[0]).size).toBe(due)
       expect(new Set(runs.flat())).toEqual(new Set(all.map((_, at) => at + 1)))
     }
