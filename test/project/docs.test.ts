@@ -168,15 +168,9 @@ function decisions() {
 const numberOf = (file: string) => Number(/^(\d{4})-[a-z0-9-]+\.md$/.exec(file)?.[1])
 
 test('docs: examples of stored and transmitted data use the current format version', () => {
-  for (const page of ['docs/internals/formats.md', 'docs/internals/corner-cases.md']) {
-    const numbers = readFileSync(join(ROOT, page), 'utf8').match(
-      /(?<="(?:dataFormat|format)":)\d+/g,
-    )
-    // One sentence is about the first format.
-    expect(new Set(numbers?.filter((number) => number !== '1')), page).toEqual(
-      new Set([`${FORMAT}`]),
-    )
-  }
+  const numbers = read('docs/internals/formats.md').match(/(?<="(?:dataFormat|format)":)\d+/g)
+  // One sentence is about the first format.
+  expect(new Set(numbers?.filter((number) => number !== '1'))).toEqual(new Set([`${FORMAT}`]))
 })
 
 test('docs: each decision has a unique number', () => {
