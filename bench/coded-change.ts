@@ -1,14 +1,12 @@
 /**
- * The bytes that six nodes write to their disks when 4 KiB change in a file of 10 GiB at 4+2,
- * beside an earlier commit. They are counted until the nodes rest. The earlier commit needs 45 GB
- * in `BENCH_DIR`, this one 27 GB.
+ * The bytes that six nodes write to their disks when 4 KiB change in a file of 10 GiB at 4+2. They
+ * are counted until the nodes rest. It needs 27 GB in `BENCH_DIR`.
  */
 import { randomBytes, randomInt } from 'node:crypto'
 import fs from 'node:fs'
 import { basename } from 'node:path'
 import { destroy, put, SLICES, startCluster, untilCoded } from './cluster.js'
 import { storedBytes, untilQuiet, writtenBytes } from './cluster-meter.js'
-import { buildEarlier, EARLIER_COMMIT } from './earlier-build.js'
 import { type BenchNode, GIB, MIB, note, randomFile, report } from './harness.js'
 
 const SIZE = Number(process.env.BENCH_CHANGED_FILE_BYTES ?? 10 * GIB)
@@ -20,27 +18,22 @@ const CHANGED_BYTES = 4096
 const CHANGES = Number(process.env.BENCH_CHANGES ?? 100)
 
 export async function run(): Promise<void> {
-  const earlier = buildEarlier()
   const { first, average } = await writtenMib()
-  const baseline = earlier === undefined ? undefined : await writtenMib(earlier)
-  const measure = (bench: string, value: number, before: number | undefined) => {
+  const measure = (bench: string, value: number) => {
     const unit = `MiB written for ${CHANGED_BYTES} of ${SIZE} bytes`
-    const beside = before !== undefined && { baseline: before, against: `commit ${EARLIER_COMMIT}` }
-    report({ bench, unit, value, ...beside, target: '<= 8', reached: value <= 8 })
+    report({ bench, unit, value, target: '<= 8', reached: value <= 8 })
   }
-  measure('change-4+2', first, baseline?.first)
-  measure(`change-4+2-average-of-${CHANGES}`, average, baseline?.average)
+  measure('change-4+2', first)
+  measure(`change-4+2-average-of-${CHANGES}`, average)
 }
 
-async function writtenMib(bin?: string): Promise<{ first: number; average: number }> {
-  const nodes = await startCluster(SLICES, { bin })
+async function writtenMib(): Promise<{ first: number; average: number }> {
+  const nodes = await startCluster(SLICES)
   const node = nodes[0]!
   const file = randomFile(SIZE)
   await put(node, file, false, '4+2')
   fs.rmSync(file)
   await untilCoded(node, file)
-  // The earlier commit would otherwise find the chunks in the whole copies that it has released.
-  for (const { client } of nodes) for await (const _ of client.content.collect({}));
   await untilQuiet(nodes)
   if (writtenBytes(nodes) < SIZE) throw new Error('BENCH_DIR must be on a disk, not in memory')
   const eachOf = async (changes: number) => {

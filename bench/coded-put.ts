@@ -1,12 +1,13 @@
 /**
- * What a put of 1 GiB at 4+2 costs on six nodes, beside an earlier commit: bytes between the nodes,
+ * What a put of 1 GiB at 4+2 costs on six nodes, beside the baseline: bytes between the nodes,
  * the peak of the stored bytes, and the time until any two nodes may fail. The bytes are counted
  * until the nodes rest.
  */
 import { basename } from 'node:path'
+import { BASELINE, buildBaseline } from './builds.js'
 import { destroy, put, SLICES, startCluster, untilCoded } from './cluster.js'
 import { storedBytes, type Usage, until, untilQuiet, usageDuring } from './cluster-meter.js'
-import { buildEarlier, EARLIER_COMMIT } from './earlier-build.js'
+import { COST_RATIO_MAX } from './comparison.js'
 import { type BenchNode, GIB, median, note, ROUNDS, randomFile, report } from './harness.js'
 
 const SIZE = Number(process.env.BENCH_CODED_BYTES ?? GIB)
@@ -16,7 +17,7 @@ interface Cost extends Usage {
 }
 
 export async function run(): Promise<void> {
-  const earlier = buildEarlier()
+  const earlier = buildBaseline()
   const file = randomFile(SIZE)
   const own: Cost[] = []
   const baselines: Cost[] = []
@@ -31,7 +32,7 @@ export async function run(): Promise<void> {
   }
   const medians = (of: (cost: Cost) => number) => ({
     value: median(own.map(of)),
-    ...(earlier && { baseline: median(baselines.map(of)), against: `commit ${EARLIER_COMMIT}` }),
+    ...(earlier && { baseline: median(baselines.map(of)), against: BASELINE }),
   })
   for (const [bench, key] of [
     ['put-4+2-sent', 'sentBytes'],
@@ -50,8 +51,8 @@ export async function run(): Promise<void> {
     unit,
     ...seconds,
     ratio,
-    target: '<= 0.5',
-    reached: ratio <= 0.5,
+    target: `<= ${COST_RATIO_MAX}`,
+    reached: ratio <= COST_RATIO_MAX,
   })
 }
 

@@ -1,5 +1,5 @@
 /** Reports a figure of ours beside those of other programs that ran in the same rounds. */
-import { BASELINE_COMMIT } from './earlier-build.js'
+import { BASELINE } from './builds.js'
 import { median, report } from './harness.js'
 
 export const OWN = 'dps-node'
@@ -7,9 +7,16 @@ export const OWN = 'dps-node'
 /** A limit for our figure divided by another one. */
 export type RatioLimit = `${'<=' | '>='} ${number}`
 
+/** A time, memory use or other cost above this multiple of the baseline's is a regression. */
+export const COST_RATIO_MAX = 1.1
+/** A rate below this share of the baseline's is a regression. */
+export const RATE_RATIO_MIN = 0.9
+export const SAME_COST: RatioLimit = `<= ${COST_RATIO_MAX}`
+export const SAME_RATE: RatioLimit = `>= ${RATE_RATIO_MIN}`
+
 export interface Targets {
   unit: string
-  /** Against the baseline, which is {@link BASELINE_COMMIT} unless the caller names another. */
+  /** Against the {@link BASELINE}. */
   must?: RatioLimit
   /** Against the peer. */
   aim?: RatioLimit
@@ -27,18 +34,18 @@ export type Rounds = ReadonlyMap<string, readonly number[]>
 export function reportComparison(
   bench: string,
   rounds: Rounds,
-  options: Targets & { peer: string; own?: string; baseline?: string },
+  options: Targets & { peer?: string; own?: string },
 ): void {
-  const { unit, must, aim, atMost, peer, own = OWN, baseline = BASELINE_COMMIT, ...more } = options
+  const { unit, must, aim, atMost, peer, own = OWN, ...more } = options
   const values = rounds.get(own)!
   const value = median(values)
   if (atMost !== undefined)
     report({ bench, unit, value, kind: 'must', target: `<= ${atMost}`, reached: value <= atMost })
   for (const [kind, target, against] of [
-    ['must', must, baseline],
+    ['must', must, BASELINE],
     ['aim', aim, peer],
   ] as const) {
-    if (target === undefined) continue
+    if (target === undefined || against === undefined) continue
     const baselines = rounds.get(against) ?? []
     const ratios = baselines.map((each, round) => values[round]! / each)
     const [ratio, limit] = [median(ratios), Number(target.slice(3))]

@@ -5,7 +5,7 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
-import { buildExecutable } from './earlier-build.js'
+import { buildExecutable } from './builds.js'
 import { BIN, median, ROUNDS, report, startNode, tempPath } from './harness.js'
 
 const RATIO_MAX = 1.5

@@ -1,9 +1,9 @@
 /**
  * A mount on a laptop that is far from its drive, as a device and as a spare without space for
- * files. The baseline is such a spare with 0.4.0, whose devices couldn't mount. It needs root.
+ * files. It needs root.
  *
  * `BENCH_SLOWER=5` makes the line five times slower in both delay and rate, so that CPU time counts
- * a fifth on a busy machine. `BENCH_LAPTOPS` selects from `baseline,device,spare`, and `BENCH_JOBS`
+ * a fifth on a busy machine. `BENCH_LAPTOPS` selects from `device,spare`, and `BENCH_JOBS`
  * from `git,video`.
  */
 import { spawnSync } from 'node:child_process'
@@ -11,7 +11,6 @@ import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { buildEarlier } from './earlier-build.js'
 import { FarLine, type Side } from './far-line.js'
 import {
   BIN,
@@ -29,7 +28,7 @@ const FAR = { roundTripMs: 80 * SLOWER, bitsPerSecond: 50e6 / SLOWER }
 const NEAR = { roundTripMs: 1, bitsPerSecond: 1e9 }
 const PAUSE_MS = 1000 * Number(process.env.BENCH_PAUSE ?? 60)
 const VIDEO_BYTES = 100e6
-const LAPTOPS = (process.env.BENCH_LAPTOPS ?? 'baseline,device,spare').split(',')
+const LAPTOPS = (process.env.BENCH_LAPTOPS ?? 'device,spare').split(',')
 const JOBS = (process.env.BENCH_JOBS ?? 'git,video').split(',')
 
 type Figures = { roundTrips?: number; share?: number }
@@ -37,19 +36,14 @@ type Figures = { roundTrips?: number; share?: number }
 export async function run(): Promise<void> {
   if (process.platform !== 'linux' || process.getuid!() !== 0)
     return note('skipped, because only root on Linux can make network namespaces')
-  const earlier = LAPTOPS.includes('baseline') ? buildEarlier('be77a004') : undefined
-  const baseline = earlier === undefined ? {} : await measure('spare', earlier)
-  const against = (value?: number) =>
-    value === undefined ? {} : { baseline: value, against: 'a spare with 0.4.0' }
   for (const kind of ['device', 'spare'] as const) {
     if (!LAPTOPS.includes(kind)) continue
-    const { roundTrips, share } = await measure(kind, BIN)
+    const { roundTrips, share } = await measure(kind)
     if (roundTrips !== undefined) {
       report({
         bench: `far mount, ${kind}: a second git status of 1,000 files`,
         unit: 'round trips',
         value: roundTrips,
-        ...against(baseline.roundTrips),
         target: '<= 20',
         reached: roundTrips <= 20,
         ...FAR,
@@ -60,7 +54,6 @@ export async function run(): Promise<void> {
         bench: `far mount, ${kind}: read a video`,
         unit: 'share of the line',
         value: share,
-        ...against(baseline.share),
         target: '>= 0.8',
         reached: share >= 0.8,
         ...FAR,
@@ -69,15 +62,15 @@ export async function run(): Promise<void> {
   }
 }
 
-async function measure(kind: 'device' | 'spare', bin: string): Promise<Figures> {
+async function measure(kind: 'device' | 'spare'): Promise<Figures> {
   const line = await FarLine.create(FAR)
   const start = (side: Side) =>
-    startNode({ bin, prefix: line.prefix(side), listen: '/ip4/0.0.0.0/tcp/4101' })
+    startNode({ prefix: line.prefix(side), listen: '/ip4/0.0.0.0/tcp/4101' })
   const home = await start('home')
   const spare = kind === 'spare' ? await start('away') : undefined
   const dataDirs = { home: home.dataDir, away: spare?.dataDir ?? tempPath('device') }
   const dps = (side: Side, ...args: string[]) => {
-    const [command, ...words] = [...line.prefix(side), ...commandOf(bin, args).flat()]
+    const [command, ...words] = [...line.prefix(side), ...commandOf(BIN, args).flat()]
     return execute(command!, [...words, '--data-dir', dataDirs[side]])
   }
   const folder = tempPath('mnt')

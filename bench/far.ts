@@ -1,5 +1,5 @@
 /**
- * Everyday transfers over a line of 80 ms and 50 Mbit/s. The executable runs beside that of 0.4.0,
+ * Everyday transfers over a line of 80 ms and 50 Mbit/s. The executable runs beside the baseline's,
  * and beside rsync and Syncthing if they are installed. Needs what `far-line.ts` needs, and curl.
  *
  * A large file is measured by its share of the line, including the start of the command. Small files
@@ -7,7 +7,7 @@
  * delay. Each of these runs has new nodes and new files, and its result is compared with `diff`.
  *
  * `BENCH_JOBS` selects from {@link JOBS}. `BENCH_SLOWER=5` makes the line five times slower in both
- * delay and rate, so that CPU time counts a fifth. See `bench/README.md` for the other variables.
+ * delay and rate, so that CPU time counts a fifth. See `selection.ts` for the other variables.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -15,6 +15,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { BASELINE } from './builds.js'
 import { ADDRESSES, FarLine, requestOn, type Side } from './far-line.js'
 import {
   execute,
@@ -27,15 +28,7 @@ import {
   track,
 } from './harness.js'
 import { versionOf } from './s3-servers.js'
-import {
-  BASELINE,
-  executables,
-  Results,
-  ROUNDS,
-  scaled,
-  selected,
-  WITH_PEERS,
-} from './selection.js'
+import { executables, Results, ROUNDS, scaled, selected, WITH_PEERS } from './selection.js'
 import { syncthingSetup } from './sync-programs.js'
 import { hasChromium, uploadInBrowser } from './web-upload.js'
 
@@ -61,8 +54,6 @@ interface FarJob {
   /** The name of each step, and its least share of the line or its most round trips. */
   musts: Record<string, number>
   transfer: Transfer
-  /** Set if the baseline doesn't have the feature. */
-  isNew?: boolean
   /** A program that the job needs, if it is not installed. */
   lacks?: string | undefined
   peers?: { rsync?: Transfer; syncthing?: Transfer }
@@ -84,13 +75,11 @@ const JOBS: Record<string, FarJob> = {
     files: 'large',
     musts: { 'sync of 100 MB through a relay': 0.7 },
     transfer: syncThroughRelay,
-    isNew: true,
   },
   'relay-web': {
     files: 'large',
     musts: { 'a share link of 100 MB through a relay': 0.7 },
     transfer: downloadThroughRelay,
-    isNew: true,
     lacks: hasPebble ? undefined : 'Pebble',
   },
   ticket: {
@@ -405,8 +394,7 @@ export async function run(): Promise<void> {
     note(`round ${n}`)
     for (const job of jobs) {
       for (const [name, program] of programs)
-        if (name !== BASELINE || !job.isNew)
-          await measure(job, name, program, job.transfer).catch(onFailure)
+        await measure(job, name, program, job.transfer).catch(onFailure)
       for (const peer of peers) {
         const transfer = job.peers?.[peer]
         if (transfer) await measure(job, peer, peer, transfer).catch(onFailure)

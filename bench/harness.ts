@@ -210,7 +210,7 @@ export async function startNode(options: NodeOptions = {}): Promise<BenchNode> {
   child.stdout.destroy()
   const ready = JSON.parse(text) as { peerId: string; addrs: string[]; api: string }
   const { token } = JSON.parse(fs.readFileSync(path.join(dataDir, 'api.json'), 'utf8'))
-  // An earlier build has other messages, which only its own client knows.
+  // The baseline may have other messages, which only its own client knows.
   const library = pathToFileURL(path.join(bin, '../../dist/index.js')).href
   const Client: typeof ApiClient = bin === BIN ? ApiClient : (await import(library)).ApiClient
   const end = async (signal: NodeJS.Signals) => {

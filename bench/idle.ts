@@ -1,6 +1,6 @@
 /**
  * What idle nodes cost: CPU time, and bytes read from and written to disks. A single node and a
- * cluster of three hold some files, and no client is connected. The same nodes of an earlier commit
+ * cluster of three hold some files, and no client is connected. The same nodes of the baseline
  * run at the same time. Needs Linux.
  *
  * `BENCH_IDLE_SECONDS` is the measured time, ten minutes by default.
@@ -9,15 +9,15 @@ import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { BASELINE, buildBaseline } from './builds.js'
 import { destroy, put, startCluster } from './cluster.js'
-import { buildEarlier, EARLIER_COMMIT } from './earlier-build.js'
+import { COST_RATIO_MAX } from './comparison.js'
 import { type BenchNode, note, report, tempPath } from './harness.js'
 
 const SECONDS = Number(process.env.BENCH_IDLE_SECONDS ?? 600)
 /** Until then, the nodes still work on their start and on the puts. */
 const SETTLE_MS = 75_000
 const FILES = 100
-const CPU_RATIO_MAX = 0.3
 
 interface Counters {
   cpuMs: number
@@ -33,7 +33,7 @@ interface Usage extends Omit<Counters, 'files'> {
 }
 
 export async function run(): Promise<void> {
-  const earlierBin = buildEarlier()
+  const earlierBin = buildBaseline()
   const folder = someFiles()
   const own = await startNodes(folder)
   const earlier = earlierBin === undefined ? [] : await startNodes(folder, earlierBin)
@@ -109,7 +109,7 @@ function usageBetween(before: Counters, after: Counters): Usage {
 }
 
 function reportNode(name: string, own: Usage, earlier: Usage | undefined): void {
-  const against = `commit ${EARLIER_COMMIT}`
+  const against = BASELINE
   const ratio = earlier && own.cpuMs / earlier.cpuMs
   report({
     bench: `idle ${name}: CPU time`,
@@ -118,8 +118,8 @@ function reportNode(name: string, own: Usage, earlier: Usage | undefined): void 
     wakeUps: own.wakeUps,
     ...(earlier &&
       ratio && { baseline: earlier.cpuMs, against, ratio, baselineWakeUps: earlier.wakeUps }),
-    target: `<= ${CPU_RATIO_MAX} of the baseline`,
-    reached: ratio !== undefined && ratio <= CPU_RATIO_MAX,
+    target: `<= ${COST_RATIO_MAX} of the baseline`,
+    reached: ratio !== undefined && ratio <= COST_RATIO_MAX,
   })
   report({
     bench: `idle ${name}: written`,

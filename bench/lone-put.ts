@@ -1,18 +1,17 @@
 /**
- * The latency of an S3 PUT of 4 KiB from a single client, on one node and on three, beside 0.4.0.
- * Both versions run at the same time and take turns every few puts, because a shared machine's speed
- * varies more from minute to minute than the versions do. `BENCH_COMMIT` names another baseline.
+ * The latency of an S3 PUT of 4 KiB from a single client, on one node and on three, beside the
+ * baseline. Both builds run at the same time and take turns every few puts, because a shared
+ * machine's speed varies more from minute to minute than the builds do.
  */
 import { randomBytes } from 'node:crypto'
+import { BASELINE, buildBaseline } from './builds.js'
 import { startCluster } from './cluster.js'
-import { Figures, OWN, reportComparison } from './comparison.js'
-import { buildEarlier } from './earlier-build.js'
+import { Figures, OWN, reportComparison, SAME_COST } from './comparison.js'
 import { median, note, ROUNDS } from './harness.js'
 import { LightClient } from './s3-client.js'
 import { load } from './s3-load.js'
 import { type S3Server, serverOf, using } from './s3-servers.js'
 
-const BASELINE = process.env.BENCH_COMMIT ?? 'be77a004'
 const TURNS = 20
 const PUTS_PER_TURN = 30
 
@@ -35,7 +34,7 @@ async function inTurns(servers: readonly S3Server[]): Promise<number[]> {
 }
 
 export async function run(): Promise<void> {
-  const bin = buildEarlier(BASELINE)
+  const bin = buildBaseline()
   if (bin === undefined) return
   const figures = new Figures<string>()
   for (let round = 1; round <= ROUNDS; round++) {
@@ -48,8 +47,7 @@ export async function run(): Promise<void> {
       figures.add(`lone-put-${nodes}`, BASELINE, earlierMs!)
     }
   }
-  // A time of at most 1.11 is a rate of at least 0.9.
   for (const [bench, rounds] of figures)
-    reportComparison(bench, rounds, { unit: 'ms', must: '<= 1.11', baseline: BASELINE, peer: '' })
+    reportComparison(bench, rounds, { unit: 'ms', must: SAME_COST })
   process.exit(0)
 }

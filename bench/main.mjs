@@ -2,6 +2,9 @@
  * `npm run bench [-- NAME...]`: every speed this project promises, each with its baseline measured
  * in the same run. One JSON line for each measure on stdout, notes on stderr.
  *
+ * A "must" is a limit for a release, and an "aim" is what we hope for. A figure that was not measured
+ * is printed as `null`, and a target that depends on it counts as not reached.
+ *
  * A measure is a file here with an exported `run()`; it is bundled on the fly and run in a process
  * of its own, so that none leaves memory or timers to the next. All processes run on the Node.js of
  * the executable.

@@ -1,5 +1,5 @@
 /**
- * The memory of the executable with default settings, beside that of version 0.2.0 in the same run:
+ * The memory of the executable with default settings, beside that of the baseline in the same run:
  * after small S3 objects on three nodes, after a fetch, and after a minute of rest. See
  * `small-container.ts` for a limit of 256 MB. Memory is `RssAnon` of all processes of a node, and
  * each figure is the median of three rounds. SeaweedFS runs too if it is installed. Needs Linux.
@@ -10,9 +10,9 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { BASELINE, buildBaseline, buildExecutable } from './builds.js'
 import { COPIES, startCluster } from './cluster.js'
-import { Figures, OWN, reportComparison, type Targets } from './comparison.js'
-import { buildEarlier, buildExecutable } from './earlier-build.js'
+import { Figures, OWN, reportComparison, SAME_COST, SAME_RATE, type Targets } from './comparison.js'
 import {
   type BenchNode,
   BIN,
@@ -31,24 +31,22 @@ import { type S3Server, seaweedfs, serverOf, using } from './s3-servers.js'
 
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 const JOBS = (process.env.BENCH_JOBS ?? 's3,fetch').split(',')
-const EARLIER = process.env.BENCH_COMMIT ?? '5f592f94'
 const LARGE_BYTES = 512 * MIB
 const SMALL_FILES = 5000
 const SETTLE_MS = 3000
 const REST_MS = 60_000
 
-const RATE = { must: '>= 0.9', aim: '>= 1.2', peer: EARLIER } as const
 const TARGETS = {
-  's3-memory': { unit: 'MB', must: '<= 0.6', aim: '<= 0.6', peer: 'seaweedfs' },
-  's3-put-rate': { unit: 'requests/s', ...RATE },
-  's3-get-rate': { unit: 'requests/s', ...RATE },
-  'fetcher-memory': { unit: 'MB', must: '<= 0.5', aim: '<= 0.3', peer: EARLIER },
-  'publisher-memory': { unit: 'MB', must: '<= 0.5', aim: '<= 0.3', peer: EARLIER },
-  'fetcher-at-rest': { unit: 'of its size after the start', atMost: 1.3, peer: EARLIER },
-  'publisher-at-rest': { unit: 'of its size after the start', atMost: 1.3, peer: EARLIER },
-  'fetch-large-rate': { unit: 'MB/s', ...RATE },
-  'fetch-small-rate': { unit: 'files/s', ...RATE },
-} satisfies Record<string, Targets & { peer: string }>
+  's3-memory': { unit: 'MB', must: SAME_COST, aim: '<= 0.6' },
+  's3-put-rate': { unit: 'requests/s', must: SAME_RATE },
+  's3-get-rate': { unit: 'requests/s', must: SAME_RATE },
+  'fetcher-memory': { unit: 'MB', must: SAME_COST },
+  'publisher-memory': { unit: 'MB', must: SAME_COST },
+  'fetcher-at-rest': { unit: 'of its size after the start', atMost: 1.3 },
+  'publisher-at-rest': { unit: 'of its size after the start', atMost: 1.3 },
+  'fetch-large-rate': { unit: 'MB/s', must: SAME_RATE },
+  'fetch-small-rate': { unit: 'files/s', must: SAME_RATE },
+} satisfies Record<string, Targets>
 
 type Results = Partial<Record<keyof typeof TARGETS, number>>
 
@@ -66,8 +64,8 @@ interface Files {
 export async function run(): Promise<void> {
   const builds = new Map<string, Build>()
   builds.set(OWN, { bin: BIN, program: [buildExecutable()] })
-  const earlier = buildEarlier(EARLIER)
-  if (earlier) builds.set(EARLIER, { bin: earlier, program: [buildExecutable(earlier)] })
+  const earlier = buildBaseline()
+  if (earlier) builds.set(BASELINE, { bin: earlier, program: [buildExecutable(earlier)] })
   // The executables unpack themselves there.
   process.env.XDG_DATA_HOME = tempPath('programs')
 
@@ -92,7 +90,7 @@ export async function run(): Promise<void> {
     }
   }
   for (const [name, rounds] of figures)
-    reportComparison(name, rounds, { ...TARGETS[name], baseline: EARLIER })
+    reportComparison(name, rounds, { ...TARGETS[name], peer: 'seaweedfs' })
   process.exit(0)
 }
 

@@ -1,13 +1,14 @@
 /**
  * The mounted folder beside the commands that do the same, beside the local disk, and beside the
- * mount of 0.4.0. Each cold measure begins with a new mount, so that the kernel has nothing in its
+ * baseline's mount. Each cold measure begins with a new mount, so that the kernel has nothing in its
  * cache.
  */
 import { spawnSync } from 'node:child_process'
 import { randomFillSync } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
-import { buildEarlier } from './earlier-build.js'
+import { BASELINE, buildBaseline } from './builds.js'
+import { RATE_RATIO_MIN } from './comparison.js'
 import {
   type BenchNode,
   BIN,
@@ -32,7 +33,7 @@ const LISTED_FILES = 10_000
 export async function run(): Promise<void> {
   const benches: MountBench[] = []
   try {
-    for (const bin of [BIN, buildEarlier('be77a004') ?? []].flat())
+    for (const bin of [BIN, buildBaseline() ?? []].flat())
       benches.push(new MountBench(await startNode({ bin }), bin))
     // The two builds take turns, so that a change in the machine's speed affects both.
     for (let round = 0; round < ROUNDS; round++) for (const each of benches) each.sequential(round)
@@ -48,11 +49,18 @@ export async function run(): Promise<void> {
   }
 }
 
-/** Reports a measure as a share of the rate of 0.4.0. */
+/** Reports a measure as a share of the baseline's rate. */
 function reportBeside({ bench, unit, value, target }: Measure, baseline: number): void {
   const ratio = target.startsWith('<') ? baseline / value : value / baseline
-  const verdict = { ratio, target: '>= 0.9', reached: ratio >= 0.9 }
-  report({ bench: `${bench} beside 0.4.0`, unit, value, baseline, against: '0.4.0', ...verdict })
+  const verdict = { ratio, target: `>= ${RATE_RATIO_MIN}`, reached: ratio >= RATE_RATIO_MIN }
+  report({
+    bench: `${bench} beside ${BASELINE}`,
+    unit,
+    value,
+    baseline,
+    against: BASELINE,
+    ...verdict,
+  })
 }
 
 class MountBench {

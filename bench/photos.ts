@@ -1,13 +1,14 @@
 /**
- * The CPU time of a thumbnail of 12 megapixels, and the time for the capture times of a folder of
- * 20,000 photos.
+ * The CPU time of a thumbnail of 12 megapixels beside the baseline, and the time for the capture
+ * times of a folder of 20,000 photos.
  */
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { BASELINE, buildBaseline } from './builds.js'
 import { put } from './cluster.js'
-import { buildEarlier } from './earlier-build.js'
+import { COST_RATIO_MAX } from './comparison.js'
 import {
   type BenchNode,
   execute,
@@ -24,12 +25,9 @@ import {
   tempPath,
 } from './harness.js'
 
-/** The last commit that decoded whole pictures, and read capture times only on request. */
-const BASELINE_COMMIT = process.env.BENCH_COMMIT ?? '5f592f94'
 /** The tiles on one screen. The start of the decoder is divided among them. */
 const THUMBNAILS = 20
 const PHOTOS = 20_000
-const PATHS_PER_REQUEST = 195
 /** Longer than the time after which an idle decoder ends. */
 const IDLE_MS = 12_000
 
@@ -98,14 +96,14 @@ async function measureThumbnails(earlier: string): Promise<void> {
     unit: 'CPU s',
     value,
     baseline,
-    against: BASELINE_COMMIT,
+    against: BASELINE,
     ratio: value / baseline,
     first: median(rounds.map(({ now }) => now.first)),
     baselineFirst: median(rounds.map(({ before }) => before.first)),
     keptMib: median(rounds.map(({ now }) => now.keptMib)),
     baselineKeptMib: median(rounds.map(({ before }) => before.keptMib)),
-    target: '<= 0.6 x',
-    reached: value <= 0.6 * baseline,
+    target: `<= ${COST_RATIO_MAX} x`,
+    reached: value <= COST_RATIO_MAX * baseline,
   })
 }
 
@@ -143,11 +141,8 @@ export async function untilIndexed(node: BenchNode): Promise<void> {
   while (!(await isIdle())) await sleep(200)
 }
 
-/**
- * Measures the first opening of a folder after its upload. Each build is asked as its own web app
- * asks.
- */
-async function measureFolder(earlier: string): Promise<void> {
+/** Measures the first opening of a folder after its upload. */
+async function measureFolder(): Promise<void> {
   const folder = cameraFolder()
   const name = `/${path.basename(folder)}`
   const node = await startNode()
@@ -162,21 +157,10 @@ async function measureFolder(earlier: string): Promise<void> {
     }
   })
   await node.destroy()
-
-  const old = await startNode({ bin: earlier })
-  await put(old, folder, true)
-  const paths = fs.readdirSync(folder).map((file) => `path=${name}/${file}`)
-  const baseline = await seconds(async () => {
-    while (paths.length > 0) await timesPage(old, paths.splice(0, PATHS_PER_REQUEST).join('&'))
-  })
-  await old.destroy()
   report({
     bench: 'capture-times-20000-photos',
     unit: 's',
     value,
-    baseline,
-    against: BASELINE_COMMIT,
-    ratio: value / baseline,
     requests,
     indexingSeconds,
     target: '<= 3 s',
@@ -185,8 +169,7 @@ async function measureFolder(earlier: string): Promise<void> {
 }
 
 export async function run(): Promise<void> {
-  const earlier = buildEarlier(BASELINE_COMMIT)
-  if (earlier === undefined) return
-  await measureThumbnails(earlier)
-  await measureFolder(earlier)
+  const earlier = buildBaseline()
+  if (earlier !== undefined) await measureThumbnails(earlier)
+  await measureFolder()
 }

@@ -1,5 +1,5 @@
 /**
- * The memory and the requests of `vault prune`, beside version 0.2.0 in the same run, on one MinIO
+ * The memory and the requests of `vault prune`, beside the baseline in the same run, on one MinIO
  * on loopback.
  *
  * The vault has five snapshots, of which four have expired. Half of the files were removed, so the
@@ -13,38 +13,26 @@ import fs from 'node:fs'
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { S3Access } from '../test/support/s3-client.js'
-import { Figures, OWN } from './comparison.js'
-import { buildEarlier } from './earlier-build.js'
-import {
-  BIN,
-  commandOf,
-  execute,
-  MIB,
-  median,
-  note,
-  peakRssAnon,
-  report,
-  startNode,
-  tempPath,
-} from './harness.js'
+import { BASELINE, buildBaseline } from './builds.js'
+import { Figures, OWN, reportComparison, SAME_COST } from './comparison.js'
+import { BIN, commandOf, execute, MIB, note, peakRssAnon, startNode, tempPath } from './harness.js'
 import { loginOf, minio, singleMinio, using } from './s3-servers.js'
 
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 const SMALL_FILES = Number(process.env.BENCH_FILES ?? 20_000)
 const LARGE_FILES = 80
 const BACKUPS = 4
-const EARLIER = process.env.BENCH_COMMIT ?? '5f592f94'
 const UNITS = { memory: 'MB', requests: 'requests' }
 
 export async function run(): Promise<void> {
   if (minio.version() === undefined) return note('skipped, because minio is not installed')
-  const earlier = buildEarlier(EARLIER)
+  const earlier = buildBaseline()
   if (earlier === undefined) return
   const folders = Array.from({ length: BACKUPS }, writeFolder)
   const figures = new Figures<keyof typeof UNITS>()
   for (let round = 1; round <= ROUNDS; round++) {
     await using(singleMinio(), async ({ access }) => {
-      for (const [name, bin] of Object.entries({ [OWN]: BIN, [EARLIER]: earlier })) {
+      for (const [name, bin] of Object.entries({ [OWN]: BIN, [BASELINE]: earlier })) {
         const { memory, requests, output } = await measure(name, bin, folders, access)
         note(`round ${round}, ${name}: ${memory.toFixed(0)} MB, ${requests} requests; ${output}`)
         figures.add('memory', name, memory)
@@ -52,22 +40,8 @@ export async function run(): Promise<void> {
       }
     })
   }
-  for (const [figure, rounds] of figures) {
-    const [values, baselines] = [rounds.get(OWN)!, rounds.get(EARLIER)!]
-    const ratios = values.map((value, round) => value / baselines[round]!)
-    report({
-      bench: `prune-${figure}`,
-      unit: UNITS[figure],
-      value: median(values),
-      baseline: median(baselines),
-      against: EARLIER,
-      ratio: median(ratios),
-      kind: 'must',
-      target: '<= 1',
-      reached: median(ratios) <= 1,
-      rounds: ratios.map((each) => each.toFixed(2)).join(' '),
-    })
-  }
+  for (const [figure, rounds] of figures)
+    reportComparison(`prune-${figure}`, rounds, { unit: UNITS[figure], must: SAME_COST })
   process.exit(0)
 }
 

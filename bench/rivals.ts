@@ -1,15 +1,16 @@
 /**
- * One S3 load against clusters of three, in turns: ours, that of an earlier commit, and SeaweedFS,
+ * One S3 load against clusters of three, in turns: ours, that of the baseline, and SeaweedFS,
  * MinIO and Garage where their commands are installed. Figures are medians of three rounds, and
  * ratios the medians of the rounds' ratios.
  *
  * `BENCH_RIVALS=seaweedfs,minio` selects the others, and `BENCH_ROUNDS` sets the rounds. A round
  * takes about four minutes.
  */
+
+import { BASELINE, buildBaseline } from './builds.js'
 import { COPIES, startCluster } from './cluster.js'
 import { until } from './cluster-meter.js'
-import { OWN, reportComparison, type Targets } from './comparison.js'
-import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
+import { OWN, reportComparison, SAME_COST, SAME_RATE, type Targets } from './comparison.js'
 import { median, note } from './harness.js'
 import { type LoadResult, load, PHASES, type PhaseName, type PhaseResult } from './s3-load.js'
 import { garage, minio, type S3Server, seaweedfs, serverOf, using } from './s3-servers.js'
@@ -40,14 +41,14 @@ interface Row extends Targets {
 }
 
 const ROWS: Row[] = [
-  { phase: 'put-4k-1', unit: 'ms', must: '<= 0.6', aim: '<= 1.5' },
-  { phase: 'put-4k-64', unit: 'requests/s', must: '>= 1.6', aim: '>= 1.3' },
-  { phase: 'put-1m-16', unit: 'MB/s', must: '>= 1.25', aim: '>= 0.5' },
+  { phase: 'put-4k-1', unit: 'ms', must: SAME_COST, aim: '<= 1.5' },
+  { phase: 'put-4k-64', unit: 'requests/s', must: SAME_RATE, aim: '>= 1.3' },
+  { phase: 'put-1m-16', unit: 'MB/s', must: SAME_RATE, aim: '>= 0.5' },
   { phase: 'put-64m-2', unit: 'MB/s', aim: '>= 0.35', own: CODED, peer: 'minio' },
   { phase: 'get-4k-1', unit: 'ms', aim: '<= 1.5' },
-  { phase: 'get-4k-64', unit: 'requests/s', must: '>= 1.8', aim: '>= 2.5' },
-  { phase: 'get-1m-16', unit: 'MB/s', must: '>= 1.25', aim: '>= 0.85' },
-  { phase: 'get-4k-64', unit: 'MB', must: '<= 0.8', aim: '<= 0.7', bench: 'memory' },
+  { phase: 'get-4k-64', unit: 'requests/s', must: SAME_RATE, aim: '>= 2.5' },
+  { phase: 'get-1m-16', unit: 'MB/s', must: SAME_RATE, aim: '>= 0.85' },
+  { phase: 'get-4k-64', unit: 'MB', must: SAME_COST, aim: '<= 0.7', bench: 'memory' },
 ]
 
 export async function run(): Promise<void> {
@@ -71,11 +72,11 @@ function ownServers(): Server[] {
     return serverOf(nodes)
   }
   const copied = (bin?: string) => () => startCluster(COPIES, { bin }).then(serverOf)
-  const earlier = buildEarlier(BASELINE_COMMIT)
+  const earlier = buildBaseline()
   return [
     { name: OWN, start: copied() },
     { name: CODED, start: coded, phases: ['warm-up', 'put-1m-16', 'put-64m-2'] },
-    ...(earlier === undefined ? [] : [{ name: BASELINE_COMMIT, start: copied(earlier) }]),
+    ...(earlier === undefined ? [] : [{ name: BASELINE, start: copied(earlier) }]),
   ]
 }
 

@@ -1,15 +1,22 @@
 /**
  * Selects the jobs and programs of the benchmarks `server` and `far`, and collects their figures.
- * `bench/README.md` describes the variables.
+ *
+ * - `BENCH_JOBS`: the jobs, separated by commas. The default is all of them
+ * - `BENCH_PROGRAMS`: any of `ours,baseline,peers`. Peers that are not on the `PATH` are skipped
+ * - `BENCH_ROUNDS`: the number of rounds (3). With 0, `BENCH_RESULTS` is only reported
+ * - `BENCH_EXECUTABLE`, `BENCH_BASELINE`: the absolute paths of our executable and the baseline's,
+ *   which are otherwise built
+ * - `BENCH_RESULTS`: a file that collects the figures of several runs, so that programs can be
+ *   measured separately and reported together. Use a new file after changing the code
+ * - `BENCH_SCALE`: a factor for the inputs and pauses, to try the benchmark itself. The targets hold
+ *   only for 1
  */
 import fs from 'node:fs'
+import { BASELINE, buildBaseline, buildExecutable } from './builds.js'
 import { Figures } from './comparison.js'
-import { buildEarlier, buildExecutable } from './earlier-build.js'
 import { execute, median, note, tempPath } from './harness.js'
 
 export const OURS = 'ours'
-export const BASELINE = '0.4.0'
-const BASELINE_COMMIT = process.env.BENCH_COMMIT ?? 'be77a004'
 export const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
 const SCALE = Number(process.env.BENCH_SCALE ?? 1)
 
@@ -34,7 +41,7 @@ export async function executables(): Promise<Map<string, string>> {
   if (PROGRAMS.includes('ours')) paths.set(OURS, buildExecutable())
   if (PROGRAMS.includes('baseline')) {
     const given = process.env.BENCH_BASELINE
-    const built = given ? undefined : buildEarlier(BASELINE_COMMIT)
+    const built = given ? undefined : buildBaseline()
     if (given || built) paths.set(BASELINE, given || buildExecutable(built))
   }
   process.env.XDG_DATA_HOME = tempPath('programs')

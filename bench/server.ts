@@ -1,20 +1,23 @@
 /**
  * What a household does with one server on simulated hard disks: it imports a video, photos and
  * documents through each entrance, and reads them from cold disks. The executable runs beside that
- * of 0.4.0 and MinIO.
+ * of the baseline and MinIO, which receives all files from rclone over S3.
  *
  * With three disks, the system disk is a fast one. CPU time and flushes include the background work
  * that follows a job. Needs what `hard-disk.ts` needs, and rclone. MinIO and Chromium are optional.
  *
- * `BENCH_JOBS` selects from {@link JOBS}. See `bench/README.md` for the other variables.
+ * `BENCH_JOBS` selects from {@link JOBS}. `upkeep` and `cgroup` run once, regardless of the number
+ * of rounds. See `selection.ts` for the other variables.
  */
 import { spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { S3Access } from '../test/support/s3-client.js'
+import { BASELINE } from './builds.js'
 import { createCgroup } from './cgroup.js'
 import { until } from './cluster-meter.js'
+import { COST_RATIO_MAX } from './comparison.js'
 import { HardDisk, hasHardDisks, memoryFolder } from './hard-disk.js'
 import {
   execute,
@@ -31,16 +34,7 @@ import {
   tempPath,
 } from './harness.js'
 import { minio, singleMinio, versionOf } from './s3-servers.js'
-import {
-  BASELINE,
-  executables,
-  OURS,
-  Results,
-  ROUNDS,
-  scaled,
-  selected,
-  WITH_PEERS,
-} from './selection.js'
+import { executables, OURS, Results, ROUNDS, scaled, selected, WITH_PEERS } from './selection.js'
 import { hasChromium, uploadInBrowser } from './web-upload.js'
 
 const MINIO = 'MinIO'
@@ -89,32 +83,32 @@ const MINIO_IMPORTS: readonly Import[] = ['video', 's3-photos', 'webdav-document
 /** The largest allowed ratio to a figure, which by default is the same one of that program. */
 type Limit = [ratio: number, program: string, figure?: string]
 
-const NOT_SLOWER: Limit = [1.11, BASELINE]
+const NO_REGRESSION: Limit = [COST_RATIO_MAX, BASELINE]
 const LOCAL_CPU = 'video and photos: CPU seconds'
 const ACTIONS = ['listing a folder', 'reading a cold photo'] as const
 const latency = (action: string, during: string) => `${action} during ${during}: ms at p95`
 
 /** The limits of each figure. Its name ends with its unit. */
 const TARGETS: Record<string, { must: Limit; aim?: Limit }> = {
-  'video: seconds': { must: NOT_SLOWER },
-  'photos: seconds': { must: NOT_SLOWER },
-  'documents: seconds': { must: NOT_SLOWER },
-  'laptop-photos: seconds': { must: [0.35, BASELINE], aim: [1.2, OURS, 'photos: seconds'] },
-  'laptop-photos: flushes': { must: [0.1, BASELINE] },
-  'laptop-documents: seconds': { must: [0.08, BASELINE], aim: [1.5, OURS, 'documents: seconds'] },
-  'laptop-documents: flushes': { must: [0.03, BASELINE] },
-  's3-photos: seconds': { must: [0.8, BASELINE], aim: [0.9, MINIO] },
-  's3-photos: flushes': { must: [0.6, BASELINE] },
-  'webdav-documents: seconds': { must: [0.65, BASELINE], aim: [0.5, MINIO] },
-  'webdav-documents: flushes': { must: [0.6, BASELINE] },
+  'video: seconds': { must: NO_REGRESSION },
+  'photos: seconds': { must: NO_REGRESSION },
+  'documents: seconds': { must: NO_REGRESSION },
+  'laptop-photos: seconds': { must: NO_REGRESSION, aim: [1.2, OURS, 'photos: seconds'] },
+  'laptop-photos: flushes': { must: NO_REGRESSION },
+  'laptop-documents: seconds': { must: NO_REGRESSION, aim: [1.5, OURS, 'documents: seconds'] },
+  'laptop-documents: flushes': { must: NO_REGRESSION },
+  's3-photos: seconds': { must: NO_REGRESSION, aim: [0.9, MINIO] },
+  's3-photos: flushes': { must: NO_REGRESSION },
+  'webdav-documents: seconds': { must: NO_REGRESSION, aim: [0.5, MINIO] },
+  'webdav-documents: flushes': { must: NO_REGRESSION },
   'browser-photos: seconds': {
     must: [2, OURS, 'photos: seconds'],
     aim: [1.2, OURS, 'photos: seconds'],
   },
-  [LOCAL_CPU]: { must: [0.85, BASELINE], aim: [0.55, BASELINE] },
-  'read: seconds': { must: NOT_SLOWER },
-  'memory at rest: MB': { must: [1.1, BASELINE] },
-  'one-disk: seconds': { must: NOT_SLOWER },
+  [LOCAL_CPU]: { must: NO_REGRESSION },
+  'read: seconds': { must: NO_REGRESSION },
+  'memory at rest: MB': { must: NO_REGRESSION },
+  'one-disk: seconds': { must: NO_REGRESSION },
   'rebuild: seconds': { must: [1, OURS, 'import of the rebuilt files: seconds'] },
 }
 for (const during of ['an import from a laptop', 'a local import', 'a scrub', 'a rebuild']) {

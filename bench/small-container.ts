@@ -4,8 +4,8 @@
  * commands share that limit. Needs root on Linux.
  */
 import path from 'node:path'
+import { buildExecutable } from './builds.js'
 import { createCgroup } from './cgroup.js'
-import { buildExecutable } from './earlier-build.js'
 import {
   execute,
   note,

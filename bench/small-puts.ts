@@ -1,10 +1,8 @@
-/**
- * The processor time that a single node needs for a small S3 PUT, beside an earlier commit.
- * `BENCH_COMMIT` names that commit.
- */
+/** The processor time that a single node needs for a small S3 PUT, beside the baseline. */
+
+import { BASELINE, buildBaseline } from './builds.js'
 import { startCluster } from './cluster.js'
-import { Figures, OWN, reportComparison } from './comparison.js'
-import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
+import { Figures, OWN, reportComparison, SAME_COST } from './comparison.js'
 import { note, ROUNDS } from './harness.js'
 import { load } from './s3-load.js'
 import { serverOf, using } from './s3-servers.js'
@@ -12,9 +10,9 @@ import { serverOf, using } from './s3-servers.js'
 const MEASURED = ['put-4k-1', 'put-4k-64'] as const
 
 export async function run(): Promise<void> {
-  const earlier = buildEarlier(BASELINE_COMMIT)
+  const earlier = buildBaseline()
   const programs: [string, string | undefined][] = [[OWN, undefined]]
-  if (earlier !== undefined) programs.push([BASELINE_COMMIT, earlier])
+  if (earlier !== undefined) programs.push([BASELINE, earlier])
   const figures = new Figures<string>()
   for (let round = 1; round <= ROUNDS; round++) {
     for (const [name, bin] of programs) {
@@ -25,6 +23,6 @@ export async function run(): Promise<void> {
     }
   }
   for (const [phase, rounds] of figures)
-    reportComparison(`${phase}-cpu`, rounds, { unit: 'ms', must: '<= 1.1', peer: '' })
+    reportComparison(`${phase}-cpu`, rounds, { unit: 'ms', must: SAME_COST })
   process.exit(0)
 }

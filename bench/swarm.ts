@@ -2,7 +2,8 @@
  * Publishing and fetching as people do it: a classroom that fetches at once, temporary peers beside
  * Kubo, and folders between nodes. Each command is a process of its own and is timed to its end.
  * The classroom needs root, and the comparisons need `ipfs`. BENCH_SWARM selects parts:
- * `classroom`, `large`, `folder`, `ticket` or `latency`. BENCH_COMMIT replaces both baselines.
+ * `classroom`, `large`, `folder`, `ticket` or `latency`. The folders and the latencies are also
+ * measured with the baseline.
  */
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -14,8 +15,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { formatTicket, parseTicket } from '../src/cli/api/ticket-codec.js'
 import { canMakeLan, Lan } from '../test/support/lan.js'
 import { cleanUpFile } from '../test/support/temp.js'
-import { Figures, OWN, type Rounds } from './comparison.js'
-import { buildEarlier } from './earlier-build.js'
+import { BASELINE, buildBaseline } from './builds.js'
+import { COST_RATIO_MAX, Figures, OWN, type Rounds } from './comparison.js'
 import {
   BIN,
   commandOf,
@@ -35,10 +36,6 @@ import { kuboVersion, startKubo } from './kubo.js'
 import { SlowLine } from './slow-line.js'
 
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3)
-/** Version 0.2.0, whose fetchers didn't help each other. */
-const EARLIER = process.env.BENCH_COMMIT ?? '5f592f94'
-/** Version 0.3.0, which assumed a first yamux window of 1 MiB without granting it. */
-const PREVIOUS = process.env.BENCH_COMMIT ?? '55ab828d'
 const KUBO = 'Kubo'
 const NODE_START = "a node's start"
 const LOOPBACK = ['--listen', '/ip4/127.0.0.1/tcp/0', '--no-mdns']
@@ -53,19 +50,18 @@ const TARGETS = {
   'classroom-20-sent': { unit: 'copies', must: 3, aim: 1.5 },
   'publish-512MiB': { unit: 's', must: 0.9, aim: 0.6, against: KUBO },
   'fetch-512MiB': { unit: 's', must: 1, aim: 0.7, against: KUBO },
-  'fetch-5000x4KiB': { unit: 's', must: 0.6, aim: 0.3, against: EARLIER },
+  'fetch-5000x4KiB': { unit: 's', must: COST_RATIO_MAX, against: BASELINE },
   'fetch-5000x4KiB-again': { unit: 's', must: 0.8, aim: 0.3, against: KUBO },
   'small-ticket': { unit: 's', must: 1.5, aim: 1, against: NODE_START },
-  // A time of at most 1.11 is a rate of at least 0.9.
-  'fetch-128MiB-0ms': { unit: 's', must: 1.11, aim: 1, against: PREVIOUS },
-  'fetch-128MiB-40ms': { unit: 's', must: 1.11, aim: 1, against: PREVIOUS },
-  'fetch-2000x4KiB-0ms': { unit: 's', must: 1.11, aim: 1, against: PREVIOUS },
-  'fetch-2000x4KiB-40ms': { unit: 's', must: 1.11, aim: 1, against: PREVIOUS },
+  'fetch-128MiB-0ms': { unit: 's', must: COST_RATIO_MAX, against: BASELINE },
+  'fetch-128MiB-40ms': { unit: 's', must: COST_RATIO_MAX, against: BASELINE },
+  'fetch-2000x4KiB-0ms': { unit: 's', must: COST_RATIO_MAX, against: BASELINE },
+  'fetch-2000x4KiB-40ms': { unit: 's', must: COST_RATIO_MAX, against: BASELINE },
 }
 const figures = new Figures<keyof typeof TARGETS>()
 
 function reportMeasure(bench: keyof typeof TARGETS, rounds: Rounds): void {
-  const { unit, must, aim, against } = { against: undefined, ...TARGETS[bench] }
+  const { unit, must, aim, against } = { aim: undefined, against: undefined, ...TARGETS[bench] }
   const values = rounds.get(OWN)!
   const baselines = against === undefined ? undefined : rounds.get(against)
   if (against !== undefined && baselines === undefined) {
@@ -75,6 +71,7 @@ function reportMeasure(bench: keyof typeof TARGETS, rounds: Rounds): void {
   const judged = values.map((value, round) => value / (baselines?.[round] ?? 1))
   const compared = baselines && { baseline: median(baselines), against, ratio: median(judged) }
   for (const [kind, limit] of Object.entries({ must, aim })) {
+    if (limit === undefined) continue
     report({
       bench,
       unit,
@@ -243,10 +240,10 @@ async function folder(): Promise<void> {
   const writeFile = (at: number) => fs.writeFileSync(path.join(source, `f${at}`), randomBytes(4096))
   fs.mkdirSync(source)
   for (let at = 0; at < 5000; at++) writeFile(at)
-  const earlier = buildEarlier(EARLIER)
+  const earlier = buildBaseline()
   const programs = {
     [OWN]: () => nodePair(BIN),
-    [EARLIER]: earlier === undefined ? undefined : () => nodePair(earlier),
+    [BASELINE]: earlier === undefined ? undefined : () => nodePair(earlier),
     [KUBO]: startKuboPair,
   }
   await inRounds(programs, async (program, pair) => {
@@ -297,12 +294,12 @@ async function distantPair(bin: string, roundTripMs: number): Promise<Pair> {
 }
 
 async function latency(): Promise<void> {
-  const previous = buildEarlier(PREVIOUS)
+  const previous = buildBaseline()
   const sources = { '128MiB': randomFile(128 * MIB), '2000x4KiB': smallFiles(2000) }
   for (const roundTripMs of [0, 40] as const) {
     const programs = {
       [OWN]: () => distantPair(BIN, roundTripMs),
-      [PREVIOUS]: previous === undefined ? undefined : () => distantPair(previous, roundTripMs),
+      [BASELINE]: previous === undefined ? undefined : () => distantPair(previous, roundTripMs),
     }
     await inRounds(programs, async (program, pair) => {
       for (const size of ['128MiB', '2000x4KiB'] as const) {

@@ -1,5 +1,5 @@
 /**
- * Two-way sync beside an earlier commit and Syncthing 2, in turns: from the folder of one computer
+ * Two-way sync beside the baseline and Syncthing 2, in turns: from the folder of one computer
  * to that of another, ours through one node.
  *
  * `BENCH_ROUNDS` sets the rounds (3),
@@ -11,9 +11,9 @@ import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { BASELINE, buildBaseline } from './builds.js'
 import { receivedBytes, until } from './cluster-meter.js'
-import { Figures, OWN, reportComparison, type Targets } from './comparison.js'
-import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
+import { Figures, OWN, reportComparison, SAME_COST, type Targets } from './comparison.js'
 import {
   MIB,
   median,
@@ -38,12 +38,12 @@ const PEER = 'Syncthing'
 
 const TARGETS = {
   'small-files': { unit: 's', aim: '<= 1' },
-  'large-files': { unit: 's', must: '<= 0.7', aim: '<= 1.5' },
+  'large-files': { unit: 's', must: SAME_COST, aim: '<= 1.5' },
   edit: { unit: 's', aim: '<= 0.5', atMost: 3 },
   'edit-during-upload': { unit: 's', aim: '<= 0.5', atMost: 3 },
   insert: { unit: 'MB', aim: '<= 0.05' },
-  'memory-peak': { unit: 'MB', must: '<= 0.5', aim: '<= 1.2' },
-  'memory-idle': { unit: 'MB', must: '<= 0.7', aim: '<= 1.2' },
+  'memory-peak': { unit: 'MB', must: SAME_COST, aim: '<= 1.2' },
+  'memory-idle': { unit: 'MB', must: SAME_COST, aim: '<= 1.2' },
   start: { unit: 's', aim: '<= 1' },
 } satisfies Record<string, Targets>
 
@@ -134,9 +134,9 @@ export async function run(): Promise<void> {
       ? undefined
       : versionOf('syncthing', 'version', /v\d+\.\d+\.\d+/)
   note(`Syncthing: ${version ?? 'skipped, because it is not installed or not wanted'}`)
-  const earlier = buildEarlier(BASELINE_COMMIT)
+  const earlier = buildBaseline()
   const programs = new Map([[OWN, () => ownSetup()]])
-  if (earlier !== undefined) programs.set(BASELINE_COMMIT, () => ownSetup(earlier))
+  if (earlier !== undefined) programs.set(BASELINE, () => ownSetup(earlier))
   if (version !== undefined) programs.set(PEER, syncthingSetup)
   for (const name of process.env.BENCH_SYNC?.split(',') ?? Object.keys(MEASURES)) {
     const figures = new Figures<Figure>()

@@ -1,5 +1,5 @@
 /**
- * Backup and restore beside an earlier commit, and restic with its defaults, in turns: the same
+ * Backup and restore beside the baseline, and restic with its defaults, in turns: the same
  * files, and the same MinIO on loopback. Our files are in one node before the clock starts, so it
  * has already chunked and hashed them.
  *
@@ -11,8 +11,8 @@ import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import path from 'node:path'
 import type { S3Access } from '../test/support/s3-client.js'
-import { Figures, OWN, reportComparison, type Targets } from './comparison.js'
-import { BASELINE_COMMIT, buildEarlier } from './earlier-build.js'
+import { BASELINE, buildBaseline } from './builds.js'
+import { Figures, OWN, reportComparison, SAME_COST, type Targets } from './comparison.js'
 import {
   BIN,
   commandOf,
@@ -40,7 +40,7 @@ const PEER = 'restic'
 
 const TARGETS = {
   'first-backup': { unit: 's', aim: '<= 1.5' },
-  restore: { unit: 's', must: '<= 0.6', aim: '<= 1' },
+  restore: { unit: 's', must: SAME_COST, aim: '<= 1' },
   size: { unit: 'MB', aim: '<= 1.2' },
   incremental: { unit: 's', aim: '<= 0.3' },
 } satisfies Record<string, Targets>
@@ -115,10 +115,10 @@ export async function run(): Promise<void> {
   const versions = [versionOf('restic', 'version', /\d+\.\d+\.\d+/), minio.version()]
   if (versions.includes(undefined)) return note('skipped, because restic or minio is not installed')
   note(`restic ${versions[0]}, MinIO ${versions[1]}`)
-  const earlier = buildEarlier(BASELINE_COMMIT)
+  const earlier = buildBaseline()
   const programs = [
     ownProgram.bind(null, OWN, BIN),
-    ...(earlier === undefined ? [] : [ownProgram.bind(null, BASELINE_COMMIT, earlier)]),
+    ...(earlier === undefined ? [] : [ownProgram.bind(null, BASELINE, earlier)]),
     resticProgram,
   ]
   for (const name of process.env.BENCH_VAULT?.split(',') ?? Object.keys(WORKLOADS)) {

@@ -1,24 +1,24 @@
-/**
- * Builds an earlier commit from the history of this clone as a baseline, and builds executables.
- */
+/** Builds the baseline from the history of this clone, and builds executables. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import fs from 'node:fs'
 import path from 'node:path'
 import { BIN, note, ROOT, tempPath } from './harness.js'
 
-/** The last commit whose holders kept whole files. `BENCH_COMMIT` names another one, or `none`. */
-export const EARLIER_COMMIT = process.env.BENCH_COMMIT ?? '5ca7d905'
-/**
- * The same for small requests, sync and restores: the last commit before their steps were counted.
- */
-export const BASELINE_COMMIT = process.env.BENCH_COMMIT ?? 'bb18ac4f'
+const PREVIOUS_RELEASE = { version: '0.5.0', commit: '8e798036f' }
 
 /**
- * The commit gets its own packages, with its own patches. The build is kept for later runs.
+ * The name of the build with which all benchmarks compare this clone. It is the previous release,
+ * unless `BENCH_COMMIT` names another commit, or is `none`.
+ */
+export const BASELINE = process.env.BENCH_COMMIT ?? PREVIOUS_RELEASE.version
+
+/**
+ * Builds the baseline with its own packages and patches. The build is kept for later runs.
  *
  * @returns the path of its program; undefined, with a note, if the clone doesn't have the commit
  */
-export function buildEarlier(name = EARLIER_COMMIT): string | undefined {
+export function buildBaseline(): string | undefined {
+  const name = process.env.BENCH_COMMIT ?? PREVIOUS_RELEASE.commit
   const found = spawnSync('git', ['rev-parse', '--verify', `${name}^{commit}`], {
     cwd: ROOT,
     encoding: 'utf8',
@@ -43,7 +43,7 @@ export function buildEarlier(name = EARLIER_COMMIT): string | undefined {
  * Builds the executable of a clone. For this clone, `BENCH_EXECUTABLE` can name one that exists
  * already.
  *
- * @param bin the clone's program, as {@link buildEarlier} returns it
+ * @param bin the clone's program, as {@link buildBaseline} returns it
  * @returns the path of the executable, which is deleted when the benchmark ends
  */
 export function buildExecutable(bin = BIN): string {
