@@ -72,7 +72,7 @@ test.skipIf(!canRun || pythonWithBoto === undefined || !hasProgram('restic'))(
   'containers: the service in "Move from MinIO" serves boto3 and restic without extra setup',
   async () => {
     const [, diff = ''] = /```diff\n(.*?)```/s.exec(
-      readFileSync(join(ROOT, 'docs/how-to/minio.md'), 'utf8'),
+      readFileSync(join(ROOT, 'docs/how-to/s3.md'), 'utf8'),
     )!
     const { services } = parse(diff.replace(/^-.*\n/gm, '').replace(/^./gm, ''))
     const containers = new Containers(2)

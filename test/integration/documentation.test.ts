@@ -10,7 +10,8 @@ import { noMountReason } from '../support/mounts.js'
 import { allPages, readPage } from '../support/pages.js'
 import { ROOT, spawnNode, type TestNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
-import { TestCluster } from '../support/test-cluster.js'
+import { freePort, TestCluster } from '../support/test-cluster.js'
+import { localTree, writeTree } from '../support/trees.js'
 
 /** A home directory with the files that the pages mention. */
 function homeWithFiles(): string {
@@ -34,17 +35,21 @@ const howTo = (names: string) => names.split(' ').map((name) => `docs/how-to/${n
 
 /** In this order: a page may use the files of an earlier one, and `machines` removes a node. */
 const CLUSTER_PAGES = [
-  ...howTo('files undo share people publish friends monitor policies'),
+  ...howTo('files undo share people publish friends monitor'),
   'docs/reference/api.md',
-  ...howTo('remote-access network machines backup restore overflow'),
+  ...howTo('remote-access machines backup disks'),
 ]
 const ONE_NODE_PAGES = [
   'docs/reference/commands.md',
   'docs/reference/settings.md',
-  ...howTo('webdav devices sync recovery purge history minio disks update'),
+  ...howTo('devices sync recovery update'),
 ]
 /** Each has a test of its own below. */
-const OTHER_PAGES = ['README.md', 'docs/tutorial/getting-started.md', ...howTo('s3 mount install')]
+const OTHER_PAGES = [
+  'README.md',
+  'docs/tutorial/getting-started.md',
+  ...howTo('relay s3 mount install'),
+]
 
 const PATIENT = { timeoutMs: 60_000 }
 
@@ -70,7 +75,11 @@ test('documentation: the commands in the user guides work as written', async () 
     ]),
   )
   const problems: string[] = []
-  const adapt = replacing({ 'http://127.0.0.1:4180/ca.crt': `${cluster.nodes[0]!.api}/ca.crt` })
+  const adapt = replacing({
+    'http://127.0.0.1:4180/ca.crt': `${cluster.nodes[0]!.api}/ca.crt`,
+    'add /mnt/big/dps': 'add /mnt/big/dps --capacity 1G',
+    '/mnt/big': tempDir(),
+  })
   for (const page of CLUSTER_PAGES) problems.push(...(await runPage(page, { nodes, adapt })))
   expect(problems).toEqual([])
 
@@ -144,13 +153,10 @@ test('documentation: the steps of "Getting started" work', async () => {
 
 test('documentation: the commands of the reference pages work', async () => {
   const { node, address, nodes } = await oneNode()
-  await node.ok(['mkdir', '/photos', '/letters'])
-  await node.ok(['put', '-', '/letters/private.txt'], { input: 'private' })
+  await node.ok(['mkdir', '/photos'])
   const adapt = replacing({
     'export DPS_NODE=https://192.168.1.5:4180 DPS_CA=4f1c… DPS_TOKEN=dps_…': `export DPS_NODE=https://${address} DPS_TOKEN=$(dps-node token create 2>told) $(grep -Eo 'DPS_CA=\\w+' told)`,
     '127.0.0.1:4180': address,
-    'add /mnt/big/dps': 'add /mnt/big/dps --capacity 1G',
-    '/mnt/big': tempDir(),
     'dps-node salvage /mnt/disk-a/.dps /mnt/disk-b/.dps': `mkdir disk-a; tar -xf ${dataDirFixture()} -C disk-a; dps-node salvage disk-a`,
   })
   const problems: string[] = []
@@ -159,6 +165,46 @@ test('documentation: the commands of the reference pages work', async () => {
     problems.push(...(await runPage(page, init)))
   }
   expect(problems).toEqual([])
+})
+
+test('documentation: the steps to set up a relay work', async () => {
+  const { dataDir } = await spawnNode()
+  const nodes = {
+    home: { dataDir, home: tempDir() },
+    relay: { dataDir: join(tempDir(), 'relay'), home: tempDir() },
+  }
+  const port = await freePort()
+  const adapt = replacing({
+    'dps-node relay serve': `dps-node relay serve --listen /ip4/127.0.0.1/tcp/${port}`,
+    'relay.example.org': `127.0.0.1:${port}`,
+    // There is no terminal on which it could ask.
+    'relay add dpsrelay1…': 'relay add dpsrelay1… --yes',
+  })
+  expect(await runPage('docs/how-to/relay.md', { nodes, adapt })).toEqual([])
+})
+
+test("documentation: the patterns for a former Syncthing folder leave out only Syncthing's files", async () => {
+  const [, recipe] = /add the patterns? (.*)/i.exec(readPage('docs/how-to/files.md'))!
+  const patterns = recipe!.match(/(?<=`)\/[^`]+(?=`)/g)!
+  const own = {
+    '.dpsignore': `${patterns.join('\n')}\n`,
+    '.storybook/main.js': 'stories',
+    '.streamlit/config.toml': 'settings',
+    '.stylelintrc': 'rules',
+  }
+  const syncthings = {
+    '.stfolder/marker': 'marker',
+    '.stfolder.removed-20261222-090000/marker': 'former marker',
+    '.stignore': 'patterns',
+    '.stversions/plan.txt': 'an old plan',
+  }
+  const [folder, fetched] = [tempDir(), join(tempDir(), 'fetched')]
+  writeTree(folder, { ...own, ...syncthings })
+  const node = await spawnNode()
+  await node.ok(['sync', 'add', folder, '/project'])
+  await node.ok(['sync', 'run', folder])
+  await node.ok(['get', '/project', '-o', fetched])
+  expect(localTree(fetched)).toEqual(own)
 })
 
 test('documentation: restored members catch up or fence themselves, and a clone is reported', async () => {

@@ -17,7 +17,7 @@ import { cleanUp, eventually, tempDir } from '../support/temp.js'
 const GENERATOR = '/usr/lib/systemd/system-generators/systemd-fstab-generator'
 const NOBODY = { uid: 65534, gid: 65534 }
 const hasFuse3 = spawnSync('fusermount3', ['--version']).status === 0
-const GUIDE = fs.readFileSync(join(ROOT, 'docs/how-to/mount-at-boot.md'), 'utf8')
+const GUIDE = fs.readFileSync(join(ROOT, 'docs/how-to/mount.md'), 'utf8')
 const FSTAB_LINE = /^dps:\/photos .*\n/m.exec(GUIDE)![0]
 
 /** Creates an empty folder that everybody can reach, and unmounts it at the end of the test. */

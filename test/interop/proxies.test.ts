@@ -1,6 +1,6 @@
 // @module-tag full
 /**
- * The recipes for nginx and Caddy in `docs/how-to/reverse-proxy.md`, with clients on another host.
+ * The recipes for nginx and Caddy in `docs/how-to/remote-access.md`, with clients on another host.
  * Needs root on Linux.
  */
 import { execFile, spawn, spawnSync } from 'node:child_process'
@@ -23,7 +23,7 @@ const PUBLIC = `https://${NAME}`
 const PASSWORD = 'the password of ann'
 const [SERVER, CLIENT] = [0, 1]
 
-const page = readFileSync(join(ROOT, 'docs/how-to/reverse-proxy.md'), 'utf8')
+const page = readFileSync(join(ROOT, 'docs/how-to/remote-access.md'), 'utf8')
 const recipe = (language: string) => page.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!
 
 /** Writes a configuration with this server block into a folder, and returns the command. */

@@ -13,8 +13,8 @@
  * - `<!-- the output is an example -->` runs the commands, and doesn't compare their output.
  * - A command may fail if its output has a line that begins with `error:`.
  * - A line that ends with `# on the NAME` or `# on the NAME machine` runs on this node.
- * - A command that starts a node returns when the node is ready, as if it ran in a terminal of its
- *   own.
+ * - A command that starts a node or a relay returns when that is ready, as if it ran in a terminal
+ *   of its own.
  * - `<!-- repeated until the output fits -->` is for blocks that only read, and show what becomes
  *   true soon.
  */
@@ -171,7 +171,7 @@ function programs(): string {
   const program = `"${process.execPath}" "${BIN}"`
   script(
     join(bin, 'dps-node'),
-    `case "$1" in [a-z]*) exec ${program} "$@" ;; esac
+    `case "$*" in "relay serve"*) ;; [a-z]*) exec ${program} "$@" ;; esac
     export DPS_NETWORK_LISTEN=/ip4/127.0.0.1/tcp/0 DPS_API_LISTEN=127.0.0.1:0
     log=$(mktemp "${bin}/log.XXXXXX")
     ${program} "$@" >"$log" 2>&1 &
