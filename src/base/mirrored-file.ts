@@ -63,7 +63,7 @@ export interface MirroredContent<T> {
 /**
  * A small file that is stored together with a copy, `<path>.copy`, both with mode 0600. The copy
  * consists of a line with the SHA-256 of the content, followed by the content. The file itself has
- * no checksum, because release 0.2.0 must still be able to read it.
+ * no checksum, so that people and other programs can read and edit it.
  */
 export class MirroredFile<T> {
   readonly path: string
@@ -158,7 +158,7 @@ export class MirroredFile<T> {
       const isIntact = verifiedContent(copy) !== undefined
       if (isIntact && isEqual) return undefined
       const isWritten = mayWrite && (await succeeds(this.#writeCopy(chosen.bytes)))
-      // Release 0.2.0 neither creates copies nor updates them.
+      // A file that was stored without a copy, or has been edited since, is not corrupt.
       if (isIntact || copy === 'missing') return undefined
       return `${this.copyPath} is corrupt; it ${isWritten ? 'was' : 'could not be'} rewritten`
     }
@@ -183,9 +183,8 @@ export class MirroredFile<T> {
 }
 
 /**
- * Checks whether a valid file that differs from its intact copy was rewritten on purpose, by
- * release 0.2.0 or by the user. Corruption that still parses either truncates the file or changes a
- * few bytes in place.
+ * Checks whether a valid file that differs from its intact copy was rewritten on purpose.
+ * Corruption that still parses either truncates the file or changes a few bytes in place.
  */
 function isDeliberateChange(file: Buffer, saved: Buffer): boolean {
   if (file.length !== saved.length) return !file.equals(saved.subarray(0, file.length))

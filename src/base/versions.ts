@@ -1,4 +1,4 @@
-/** Compares dps-node version numbers such as `0.2.0`. Suffixes such as `-rc.1` are ignored. */
+/** Compares dps-node version numbers such as `0.5.0`. Suffixes such as `-rc.1` are ignored. */
 
 const VERSION = /^(\d{1,5})\.(\d{1,5})\.(\d{1,5})(?:[-+][\w.+-]{1,32})?$/
 

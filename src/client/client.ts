@@ -670,7 +670,6 @@ export class ApiClient {
    * @throws FAILED_PRECONDITION if a `.dpsignore` file can't be read, or if some entries of a
    *   folder were skipped or changed while being read. In the latter case, the other entries are
    *   stored
-   * @throws NOT_FOUND for a folder if the node runs version 0.2.0, which can't exclude entries
    * @throws any error of the source, as a `DpsError`
    */
   async publish(source: UploadSource, options: UploadOptions = {}): Promise<PublishResult> {
@@ -765,8 +764,7 @@ export class ApiClient {
    * @param parts new data, which must not be modified afterwards, and references to chunks of the
    *   partial upload
    * @param options includes the fields of a log position if this is a retry. See `since` in
-   *   `PutPathRequest`. With `pass`, the file is part of a folder upload (see `PutBatch`), which
-   *   requires a node of version 0.5.0 or later
+   *   `PutPathRequest`. With `pass`, the file is part of a folder upload (see `PutBatch`)
    * @throws FAILED_PRECONDITION if a chunk of the partial upload is unreadable, in which case retry
    *   with data only
    */

@@ -373,7 +373,7 @@ export class ChunkClient implements Part {
     peer: string,
     cid: CID,
     from: PeerAddress,
-    { order, ...options }: ExchangeOptions & { order?: Uint8Array } = {},
+    { order, ...options }: ExchangeOptions & { order: Uint8Array },
   ): Promise<Replicated> {
     const payload = encodeReplicateRequest(cid, from, order)
     const reply = await this.#calls.call(

@@ -98,8 +98,7 @@ export interface ShareTerms {
 }
 
 /**
- * The fields of a `retrieve` request that let fetchers download from each other. Peers running
- * version 0.2.0 ignore them.
+ * The fields of a `retrieve` request that let fetchers download from each other.
  */
 export interface Sharing {
   terms?: ShareTerms | undefined
@@ -336,17 +335,13 @@ export function decodeSyncReply(bytes: Uint8Array): string {
  * Encodes a `replicate` request, which asks a peer to copy `cid` from the peer `from`. Addresses
  * that exceed the protocol limits are omitted.
  */
-export function encodeReplicateRequest(
-  cid: CID,
-  from: PeerAddress,
-  order?: Uint8Array,
-): Uint8Array {
+export function encodeReplicateRequest(cid: CID, from: PeerAddress, order: Uint8Array): Uint8Array {
   return ReplicateRequest.encode({
     digest: wireBytes(digestOf(cid)),
     kind: codecOfKind(kindOf(cid)),
     fromPeerId: from.peerId,
     fromAddrs: fitted(from.addrs),
-    ...(order && { order: wireBytes(order) }),
+    order: wireBytes(order),
   })
 }
 
@@ -357,7 +352,7 @@ export function encodeReplicateRequest(
 export function decodeReplicateRequest(bytes: Uint8Array): {
   cid: CID
   from: PeerAddress
-  order: Uint8Array | undefined
+  order: Uint8Array
 } {
   const wire = decodeMessage('replicate request', () =>
     ReplicateRequest.decode(bytes, { limits: { fromAddrs: PROVIDER_ADDRS_MAX } }),
@@ -365,7 +360,7 @@ export function decodeReplicateRequest(bytes: Uint8Array): {
   const from = peerFrom('replicate request', wire.fromPeerId, wire.fromAddrs)
   const kind = kindFrom('replicate request', wire.kind)
   const cid = cidOf(kind, digestFrom('replicate request', wire.digest))
-  return { cid, from, order: wire.order.length > 0 ? new Uint8Array(wire.order) : undefined }
+  return { cid, from, order: new Uint8Array(wire.order) }
 }
 
 /** Drops addresses that are too long for a message and truncates the list to the maximum count. */

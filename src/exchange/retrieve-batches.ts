@@ -2,9 +2,8 @@
  * Batches the requests for small blocks that are made to the same peer in one turn of the event
  * loop.
  */
-import { LRUCache } from 'lru-cache'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { Batcher, DpsError, firstUpTo, MINUTE_MS, raceSignal, toDpsError } from '../base/index.js'
+import { Batcher, DpsError, firstUpTo, raceSignal } from '../base/index.js'
 import type { Digest } from '../content/index.js'
 import type { PeerCallOptions } from '../network/index.js'
 import { RETRIEVE_DIGESTS_MAX } from './codec.js'
@@ -14,12 +13,6 @@ import { RETRIEVE_DIGESTS_MAX } from './codec.js'
  * chunk, because a response can't be used until all of it has arrived.
  */
 const BATCH_BYTES_MAX = 256 * 1024
-/**
- * How long to wait before trying `retrieve-many` again on a peer that does not support it, in case
- * the peer has been updated.
- */
-const OLD_PEER_MS = 10 * MINUTE_MS
-const OLD_PEERS_MAX = 1024
 
 /**
  * The result for one block in a batch: its bytes, `missing` if the peer does not have it, or
@@ -52,7 +45,6 @@ interface WantedBlock {
  */
 export class RetrieveBatches {
   readonly #send: SendBatch
-  readonly #oldPeers = new LRUCache<string, true>({ max: OLD_PEERS_MAX, ttl: OLD_PEER_MS })
   readonly #batcher = new Batcher<WantedBlock, BatchedBlock>({
     concurrency: Infinity,
     choose(waiting) {
@@ -68,8 +60,7 @@ export class RetrieveBatches {
 
   /**
    * Requests a block as part of a batch. Returns `alone` if there are no other blocks to batch it
-   * with, or if the peer runs version 0.2.0. The batch request is cancelled once all of its callers
-   * have aborted.
+   * with. The batch request is cancelled once all of its callers have aborted.
    *
    * @param sizeBytes the space to reserve for the block in the response
    */
@@ -79,7 +70,6 @@ export class RetrieveBatches {
     sizeBytes: number,
     options: BatchOptions,
   ): Promise<BatchedBlock> {
-    if (this.#oldPeers.has(peer)) return 'alone'
     const wanted: WantedBlock = { peer, digest, sizeBytes, options }
     try {
       return await raceSignal(this.#batcher.add(wanted), options.signal)
@@ -103,16 +93,10 @@ export class RetrieveBatches {
     }
     const digests = live.map(({ digest }) => digest)
     const bodyBytes = live.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    try {
-      const call = { ...options, signal: controller.signal }
-      const blocks = await this.#send(peer, digests, bodyBytes, call)
-      let next = 0
-      return batch.map((each) => (each === live[next] ? blocks[next++]! : 'alone'))
-    } catch (error) {
-      if (toDpsError(error).code !== 'UNIMPLEMENTED') throw error
-      this.#oldPeers.set(peer, true)
-      return batch.map(() => 'alone')
-    }
+    const call = { ...options, signal: controller.signal }
+    const blocks = await this.#send(peer, digests, bodyBytes, call)
+    let next = 0
+    return batch.map((each) => (each === live[next] ? blocks[next++]! : 'alone'))
   }
 }
 

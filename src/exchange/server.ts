@@ -54,13 +54,13 @@ export interface ChunkServerComponents {
   /**
    * Fetches the CID and all blocks it references from the peer `from`, and stores them durably.
    * @param options.by the peer that requested the replication
-   * @param options.order a publisher's signed order. If there is one, `by` may be any peer, and this
-   *   function must decide whether the copy is allowed
+   * @param options.order a publisher's signed order. `by` may be any peer, so this function must
+   *   decide whether the copy is allowed
    */
   fetchFrom(
     from: PeerAddress,
     cid: CID,
-    options: Required<AbortOptions> & RequestIds & { by: string; order: Uint8Array | undefined },
+    options: Required<AbortOptions> & RequestIds & { by: string; order: Uint8Array },
   ): Promise<Replicated>
   /**
    * The blocks of fetches in progress, which any peer may read.
@@ -110,8 +110,8 @@ const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
 
 /**
  * Serves chunk requests from peers. Any peer can call `has` and `retrieve` for the chunks it is
- * allowed to read, but only allowed peers can call `store`, `sync` and `replicate`. Other peers may
- * call `replicate` with an order that an allowed peer has signed.
+ * allowed to read, but only allowed peers can call `store` and `sync`. Any peer may call
+ * `replicate` with an order that an allowed peer has signed.
  *
  * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the local copy of the chunk is corrupt. A
  *   caller that will share the chunk may be referred to an earlier fetcher, and a caller that was
@@ -385,7 +385,6 @@ export class ChunkServer implements Part {
   async #replicate(call: Call): Promise<Reply> {
     const { signal, peer } = call
     const { cid, from, order } = decodeReplicateRequest(call.payload)
-    if (order === undefined) this.#authorise(peer, METHOD.replicate)
     const options = { signal, by: peer, order, ...requestIdsOf(call) }
     const replicated = await this.#components.fetchFrom(from, cid, options)
     this.#components.onStored?.(replicated.newBytes)

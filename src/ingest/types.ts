@@ -46,8 +46,7 @@ export interface PublishOptions {
   /** Also publishes folder entries whose names start with a dot. See `PublishFilter`. */
   hidden?: boolean
   /**
-   * Publishes all folder entries, ignoring `hidden` and `.dpsignore`. This was the behaviour of
-   * version 0.2.0.
+   * Publishes all folder entries, ignoring `hidden` and `.dpsignore`.
    */
   unfiltered?: boolean
 }

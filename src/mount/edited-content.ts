@@ -548,7 +548,7 @@ export class EditedContent {
 
   /** Makes the writes that the node has received durable, so that their memory is released. */
   checkpoint(): Promise<void> {
-    return this.closing ? this.closed() : this.remote.checkpoint(() => this.sync())
+    return this.closing ? this.closed() : this.remote.checkpoint()
   }
 
   /** Commits all changes, and resolves once the commit is complete. */

@@ -154,7 +154,7 @@ export interface JournalLock {
   /** The handle through which the owner last locked the file. `pid` is the locking process. */
   handle: number
   pid: number
-  /** The locked ranges. Version 0.4.0 didn't record them. */
+  /** The locked ranges. Absent in a journal that 0.4.0 wrote. */
   ranges?: RangeLock[]
 }
 

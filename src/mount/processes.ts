@@ -26,8 +26,8 @@ export function commandLineOf(pid: number): string[] {
 }
 
 /**
- * Finds the servers whose `--serve` options have this `folder`. Those of 0.4.0 have none. Anyone
- * can start a process with such arguments, so it must belong to the caller or the mount's owner.
+ * Finds the servers whose `--serve` options have this `folder`. Anyone can start a process with such
+ * arguments, so it must belong to the caller or the mount's owner.
  *
  * @param options.onlyVisible skips the servers of other mounts than the one that is now at `folder`
  */

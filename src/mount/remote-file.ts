@@ -247,36 +247,22 @@ export class RemoteFile {
     return cid === base.cid || base.replaces.includes(cid) || base.commits.includes(`${mtimeNs}`)
   }
 
-  /**
-   * Makes the kept changes durable, and drops them. Joins the checkpoint in progress, if any.
-   *
-   * @param commit the fallback for a node of version 0.4.0, which has no checkpoints
-   */
-  checkpoint(commit: () => Promise<void>): Promise<void> {
-    this.#checkpointing ??= this.#saveCheckpoint(commit).finally(() => {
+  /** Makes the kept changes durable, and drops them. Joins the checkpoint in progress, if any. */
+  checkpoint(): Promise<void> {
+    this.#checkpointing ??= this.#saveCheckpoint().finally(() => {
       this.#checkpointing = undefined
     })
     return this.#checkpointing
   }
 
-  async #saveCheckpoint(commit: () => Promise<void>): Promise<void> {
+  async #saveCheckpoint(): Promise<void> {
     const { end } = this.kept
     this.#checkpoint ??= randomUUID()
     const checkpoint = this.#checkpoint
-    try {
-      await this.call((edit, options, handle) =>
-        edit.saveCheckpoint({ handle, checkpoint }, options),
-      )
-      this.kept.dropBefore(end, checkpoint)
-      this.#checkpointedAtMs = Date.now()
-      this.isComplete = true
-    } catch (error) {
-      if (toDpsError(error).code !== 'UNIMPLEMENTED') throw error
-      await commit()
-      if (!this.isUnlinked) return
-      this.kept.dropBefore(end)
-      this.isComplete = false
-    }
+    await this.call((edit, options, handle) => edit.saveCheckpoint({ handle, checkpoint }, options))
+    this.kept.dropBefore(end, checkpoint)
+    this.#checkpointedAtMs = Date.now()
+    this.isComplete = true
   }
 
   /**

@@ -58,8 +58,9 @@ function realStateFolder(path: string): string {
 
 /** Locks a slot and returns the lock's descriptor, or undefined if the slot is not available. */
 async function lock(slot: string): Promise<number | undefined> {
-  // Mounts of 0.4.0 take no lock, and only root can read the journals that root's mounts left.
+  // The journal of a running mount must never be taken over, even if that mount holds no lock.
   if (processIds().some((pid) => openPathOf(pid, 2) === `${slot}.log`)) return undefined
+  // Only root can read the journals that root's mounts left.
   if (isForbidden(slot + JOURNAL)) return undefined
   const fd = openLockFile(`${slot}.lock`)
   let isLocked = false
@@ -107,7 +108,8 @@ export class OtherSlots {
 
   /**
    * @param journalPath the journal of this mount
-   * @param givenFolder the mount point with its symlinks, after which 0.4.0 named its journal
+   * @param givenFolder the mount point with its symlinks, after which the journals that 0.4.0 left
+   *   are named
    */
   constructor(
     journalPath: string,

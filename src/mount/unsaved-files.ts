@@ -68,11 +68,7 @@ export async function saveAsCopy(
   }
 }
 
-const SOURCE_GONE: ReadonlySet<string> = new Set([
-  'NOT_FOUND',
-  'PERMISSION_DENIED',
-  'UNIMPLEMENTED',
-])
+const SOURCE_GONE: ReadonlySet<string> = new Set(['NOT_FOUND', 'PERMISSION_DENIED'])
 
 /** Deletes the checkpoint that saved changes started from, if any. */
 export function dropCheckpointOf(files: RemoteFiles, { changes }: UnsavedChanges): void {

@@ -49,8 +49,7 @@ export interface DeviceDaemonInit {
 export interface DeviceStatus extends DeviceLinkStatus {
   uptimeMs: number
   pairs: readonly PairReport[]
-  /** Undefined if the daemon is from release 0.4.0 or earlier. */
-  web?: WebStatus
+  web: WebStatus
 }
 
 /**

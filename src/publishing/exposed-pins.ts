@@ -1,4 +1,4 @@
-/** Reports the pins from before 0.4.0 that let anyone fetch a private file of the drive. */
+/** Reports the migrated pins that let anyone fetch a private file of the drive. */
 import type { CID } from 'multiformats/cid'
 import { DAY_MS, PacedWorker, type Part, systemTime } from '../base/index.js'
 import { formatCid } from '../content/index.js'

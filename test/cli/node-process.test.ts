@@ -12,7 +12,7 @@ const IDENTITY = {
   peerId: '12D3KooWGC6TvWhfapngX6wvJHZtMYhFKRKGNhA7tSBKJrjVHFcH',
   name: 'alpha',
   addrs: [],
-  version: '0.1.0',
+  version: '0.5.0',
   protocols: [],
   instanceId: 'i1',
   nodeVersion: 'v20.20.2',

@@ -17,7 +17,7 @@ const CID = formatCid(cidOfBytes(Buffer.from('x')))
 const STATUS: NodeStatus = {
   peerId: PEER,
   name: 'alpha',
-  version: '0.1.0',
+  version: '0.5.0',
   mode: 'hybrid',
   cluster: { id: 'c1', role: 'voter' },
   peers: 1,
@@ -50,7 +50,7 @@ const ID = {
   peerId: PEER,
   name: 'alpha',
   addrs: [ADDR],
-  version: '0.1.0',
+  version: '0.5.0',
   protocols: ['/dps/chunk/1.0.0'],
   instanceId: 'i1',
   nodeVersion: 'v20.20.2',
@@ -75,13 +75,13 @@ describe('status and id', () => {
 
   test('status: fits on one screen', async () => {
     const plain = (await run({ status: async () => STATUS }, 'status')).stdout
-    expect(plain).toContain('Version    dps-node 0.1.0, up 1m 01s\nPeers')
+    expect(plain).toContain('Version    dps-node 0.5.0, up 1m 01s\nPeers')
     expect(plain).not.toMatch(/Announcing|hybrid|Cluster|chunk/)
     const { stdout } = await run({ status: async () => STATUS }, 'status', '--verbose')
     expect(stdout.split('\n')).toEqual([
       'The drive can tolerate the loss of 1 machine',
       `Peer       ${PEER} (alpha)`,
-      'Version    dps-node 0.1.0, up 1m 01s',
+      'Version    dps-node 0.5.0, up 1m 01s',
       'Mode       hybrid',
       'Cluster    c1 (voter), leader none',
       `Address    ${ADDR}`,
@@ -169,7 +169,7 @@ describe('status and id', () => {
     const plain = await run({ id: async () => ID }, 'id')
     expect(plain.stdout).toBe(
       `Peer ID    ${PEER}\nName       alpha\nAddress    ${ADDR}\n` +
-        'Version    dps-node 0.1.0 (Node.js 20.20.2)\nProtocol   /dps/chunk/1.0.0\n',
+        'Version    dps-node 0.5.0 (Node.js 20.20.2)\nProtocol   /dps/chunk/1.0.0\n',
     )
     const json = await run({ id: async () => ID }, 'id', '--json')
     expect(JSON.parse(json.stdout)).toEqual(ID)
@@ -293,7 +293,7 @@ describe('swarm, routing, ping', () => {
       addr: `/ip4/192.168.100.100/tcp/41010/p2p/${PEER}`,
       direction: 'outbound' as const,
       latencyMs: 14.91,
-      agent: 'dps-node/0.1.0 node/20.20.2 name/nas',
+      agent: 'dps-node/0.5.0 node/20.20.2 name/nas',
       connectedMs: 5000,
     }
     const { cli } = await fakeNode({ node: { swarmPeers: async () => [peer] } })

@@ -179,9 +179,6 @@ test('errors: prints one line and a hint, and a stack trace only on request', ()
   const error = new DpsError('NOT_FOUND', 'no such\nthing', { hint: 'look elsewhere' })
   const plain = { json: false, colors: false, stack: false }
   expect(reportOf(error, plain)).toBe('error: no such\\nthing\nhint: look elsewhere\n')
-  expect(reportOf(new DpsError('UNIMPLEMENTED', 'unknown method'), plain)).toContain(
-    'older version',
-  )
   const debug = reportOf(error, { ...plain, stack: true })
   expect(debug).toContain('no such\\nthing (NOT_FOUND)\n')
   expect(debug).toContain('output.test.ts')

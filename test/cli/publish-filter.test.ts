@@ -37,7 +37,6 @@ async function nodeRefusing(code?: ErrorCode) {
 test.each<[string, ErrorCode | undefined, string[]]>([
   ['the node reads the folder', undefined, []],
   ["the node can't read the folder", 'FAILED_PRECONDITION', []],
-  ['the node is too old to filter', 'UNIMPLEMENTED', []],
   ["the node doesn't know the method", 'NOT_FOUND', []],
   ['it only computes the CID', undefined, ['--only-hash']],
 ])('publish -r: skips hidden and ignored entries if %s', async (_, code, flags) => {

@@ -7,7 +7,6 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { PendingEntries } from '../../src/cli/namespace/pending-entries.js'
 import { PutBatches } from '../../src/cli/namespace/put-batches.js'
-import { UnaryClient } from '../../src/client/unary-client.js'
 import { Namespace } from '../../src/drive/namespace/namespace.js'
 import { Sync } from '../../src/drive/namespace/sync.js'
 import { RaftRunner } from '../../src/raft/index.js'
@@ -176,28 +175,6 @@ test('a batch whose response is lost is repeated, and each entry is reported onc
   const { code, events } = await put('--ttl 7d')
   expect(code).toBe(0)
   expect(events.at(-1)).toMatchObject({ files: 4, directories: 3, failed: 0 })
-  expect(await driveTree(client, '/in')).toEqual(await localTree(from))
-  expect((await stat('/in/sub')).mtimeNs).toBe(BigInt(THEN.getTime()) * 1_000_000n)
-})
-
-test('a node that takes no batches gets one call for each entry', async () => {
-  const { client, from, put, stat } = await setUp(MIXED)
-  fs.symlinkSync('a.txt', join(from, 'link'))
-  fs.utimesSync(join(from, 'sub'), THEN, THEN)
-  const { call } = UnaryClient.prototype
-  vi.spyOn(UnaryClient.prototype, 'call').mockImplementation(function (
-    this: UnaryClient,
-    method,
-    message,
-    options,
-  ) {
-    return call.call(this, method, { ...message, put: undefined }, options)
-  })
-  const streams = vi.spyOn(Namespace.prototype, 'putParts')
-  const { code, events } = await put()
-  expect(code).toBe(0)
-  expect(events.at(-1)).toMatchObject({ files: 4, directories: 3, symlinks: 1, failed: 0 })
-  expect(streams.mock.calls.map(([, , { pass }]) => pass)).toEqual(['', '', '', ''])
   expect(await driveTree(client, '/in')).toEqual(await localTree(from))
   expect((await stat('/in/sub')).mtimeNs).toBe(BigInt(THEN.getTime()) * 1_000_000n)
 })

@@ -144,7 +144,7 @@ export const PUBLISHER = {
   peerId: '12D3KooWGC6TvWhfapngX6wvJHZtMYhFKRKGNhA7tSBKJrjVHFcH',
   name: 'nas',
   addrs: ['/ip4/127.0.0.1/tcp/4101'],
-  version: '0.3.0',
+  version: '0.5.0',
   protocols: [],
   instanceId: 'i1',
   nodeVersion: 'v20',

@@ -51,8 +51,8 @@ test('exchange: a chunk is retrieved, in pieces or into a buffer; a miss is NOT_
   expect(error.code).toBe('RESOURCE_EXHAUSTED')
 })
 
-test('exchange: store and replicate from unauthorised peers are rejected, and nothing is kept', async () => {
-  const { client, node, peers } = await swarm(1)
+test('exchange: store from an unauthorised peer is rejected, and nothing is kept', async () => {
+  const { client, peers } = await swarm(1)
   const [peer] = peers
   const bytes = patterned(256 * KIB)
   const chunk = { digest: sha256(bytes), kind: 'chunk' as const, bytes }
@@ -60,8 +60,6 @@ test('exchange: store and replicate from unauthorised peers are rejected, and no
   expect(refused.code).toBe('PERMISSION_DENIED')
   expect(refused.hint).toContain('exchange.allow')
   const cid = cidOf('chunk', chunk.digest)
-  const from = { peerId: node.peerId, addrs: [] }
-  expect((await failure(client.replicate(peer!.peerId, cid, from))).code).toBe('PERMISSION_DENIED')
   expect(peer!.store.chunks.size).toBe(0)
   // The peer may still read, on the same stream.
   expect(await client.has(peer!.peerId, [cid])).toEqual([false])
@@ -156,7 +154,10 @@ test('exchange: replicate passes the content, its source and the requesting peer
   const client = clientOf(owner!)
   const cid = cidOf('manifest', sha256(patterned(3)))
   const from = { peerId: owner!.peerId, addrs: ['/ip4/127.0.0.1/tcp/4101'] }
-  const reply = await client.replicate(peer.peerId, cid, from, { requestId: 'r-1' })
+  const reply = await client.replicate(peer.peerId, cid, from, {
+    order: patterned(9),
+    requestId: 'r-1',
+  })
   expect(reply).toEqual({ chunks: 3, newBytes: 12_345 })
   expect(asked).toEqual([
     { from, cid: cid.toString(), by: owner!.peerId, requestId: 'r-1', aborted: false },

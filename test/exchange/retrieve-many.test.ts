@@ -3,20 +3,11 @@ import { expect, test } from 'vitest'
 import { DpsError, toDpsError } from '../../src/base/index.js'
 import { cidOf, compareDigests, digestOf, sha256 } from '../../src/content/index.js'
 import type { ChunkClient } from '../../src/exchange/client.js'
-import {
-  decodeRetrieveManyReply,
-  decodeRetrieveRequest,
-  encodeRetrieveManyReply,
-  encodeRetrieveReply,
-} from '../../src/exchange/codec.js'
-import { CHUNK_BODY_BYTES_MAX, EXCHANGE_PROTOCOL } from '../../src/exchange/protocol.js'
+import { decodeRetrieveManyReply, encodeRetrieveManyReply } from '../../src/exchange/codec.js'
 import { RetrieveBatches } from '../../src/exchange/retrieve-batches.js'
 import type { ChunkServerComponents } from '../../src/exchange/server.js'
 import { readSmallBlocks } from '../../src/exchange/small-blocks.js'
-import { CallServer } from '../../src/network/index.js'
-import { silentLog } from '../../src/observability/index.js'
 import { bareNodes, patterned, until } from '../network/calls-support.js'
-import { cleanUp } from '../support/temp.js'
 import { chunksOf, clientOf, MapStore, serve } from './support.js'
 
 const KIB = 1024
@@ -97,31 +88,6 @@ test('retrieve-many: each block gets the same result as on its own, and a privat
     'RESOURCE_EXHAUSTED',
     digestOf(empty!),
   ])
-})
-
-test('retrieve-many: blocks are requested individually from a 0.2.0 peer', async () => {
-  const [here, there] = await bareNodes(2)
-  const store = new MapStore()
-  const methods: string[] = []
-  const server = new CallServer(
-    { streams: there!.streams, log: silentLog },
-    {
-      protocol: EXCHANGE_PROTOCOL,
-      maxBodyBytes: CHUNK_BODY_BYTES_MAX,
-      handlers: {
-        async retrieve({ method, payload }) {
-          methods.push(method)
-          const found = await store.get(decodeRetrieveRequest(payload).digest)
-          return { payload: encodeRetrieveReply(false), body: found!.bytes }
-        },
-      },
-    },
-  )
-  await server.start()
-  cleanUp(() => server.stop())
-  const cids = chunksOf(5, 500).map(({ bytes }) => store.add(bytes))
-  expect(await retrieveAll(clientOf(here!), there!.peerId, cids)).toEqual(cids.map(digestOf))
-  expect(methods).toHaveLength(5)
 })
 
 test('retrieve-many: a request is cancelled only when all its callers have aborted', async () => {

@@ -33,7 +33,7 @@ const IDENTITY = {
   peerId: '12D3KooW',
   name: 'nas',
   addrs: ['/ip4/127.0.0.1/tcp/4101'],
-  version: '0.1.0',
+  version: '0.5.0',
   protocols: ['/dps/chunk/1.0.0'],
   instanceId: 'i1',
   nodeVersion: 'v20',

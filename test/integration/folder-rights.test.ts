@@ -482,7 +482,7 @@ test("tokens, links, devices and S3 keys inherit their user's permissions", asyn
   const refused = await person.device.run(['sync', 'add', join(tempDir(), 'shared'), '/shared'])
   expect(refused.stderr).toContain('--download-only')
 
-  // A client of 0.2.0 doesn't send the read-only folders.
+  // A client may omit the read-only folders.
   await owner.access.setUser({ name: 'dan', paths: ['/dan', '/shared', '/more'] })
   expect(await outcomes()).toEqual([false, false, false, false, false])
 

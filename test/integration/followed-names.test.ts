@@ -4,7 +4,6 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { publish } from '../support/commands.js'
-import { buildRelease, hasRelease } from '../support/earlier-release.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 
@@ -66,21 +65,3 @@ test('followed names: several files share one name, and impossible options are r
     expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringMatching(message) })
   }
 })
-
-test.skipIf(!hasRelease('0.4.0'))(
-  'followed names: a friend with 0.4.0 gets each version',
-  { timeout: 900_000 },
-  async () => {
-    const bin = await buildRelease('0.4.0')
-    const publisher = await spawnNode()
-    const env = { DPS_EXCHANGE_ALLOW: publisher.peerId }
-    const friend = await spawnNode({ bin, bootstrap: publisher.addrs, env })
-    await publisher.connectedTo(friend)
-    const file = join(tempDir(), 'news')
-    for (const flags of [['--replicate', '1'], []]) {
-      writeFileSync(file, `${flags}`.padEnd(10))
-      const { cid } = await publish(publisher, [file, '--as', 'news', ...flags])
-      await friend.ok(['pin', 'ls', cid], { bin })
-    }
-  },
-)

@@ -8,7 +8,6 @@ import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import { randomBytes } from '../support/data.js'
 import { pairDevice } from '../support/devices.js'
-import { buildRelease, hasRelease } from '../support/earlier-release.js'
 import { mountNode, mountServerOf, noMountReason } from '../support/mounts.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -78,11 +77,6 @@ describe.skipIf(noMountReason !== undefined)(
       const node = await driveOf()
       await node.ok(['user', 'add', 'anna', '--path', '/home/anna'])
       await usesOnlyItsFolder(node, ['--user', 'anna'])
-    })
-
-    test.skipIf(!hasRelease('0.4.0'))('a limited device mounts a drive of 0.4.0', async () => {
-      const node = await driveOf({ bin: await buildRelease('0.4.0') })
-      await usesOnlyItsFolder(node, ['--path', '/home/anna'])
     })
 
     test('a read-only device reads, even under a shared lock, and changes nothing', async () => {

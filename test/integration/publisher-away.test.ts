@@ -5,7 +5,6 @@ import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { publish } from '../support/commands.js'
-import { buildRelease, hasRelease } from '../support/earlier-release.js'
 import { untilStatus } from '../support/household.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -57,26 +56,6 @@ test('ticket: leads to a holder while the publisher is offline, with or without 
   const { stderr } = await runTemporary(['cat', ticket, '--timeout', '2s'])
   expect(stderr).toMatch(/the publisher is not responding .* the holder at .* is not responding/)
 })
-
-test.skipIf(!hasRelease('0.4.0'))(
-  'ticket: 0.4.0 can fetch one that names holders, and can be such a holder',
-  { timeout: 900_000 },
-  async () => {
-    const bin = await buildRelease('0.4.0')
-    const publisher = await spawnNode()
-    const { path, bytes } = fileOf()
-    const { stdout } = await publisher.run(['publish', '-Q', '--replicate', '1', path])
-    const env = { DPS_EXCHANGE_ALLOW: publisher.peerId }
-    const old = await spawnNode({ bin, bootstrap: publisher.addrs, env })
-    await eventually('the first copy', async () => {
-      return (await old.run(['pin', 'ls', stdout.trim()], { bin })).code === 0
-    })
-    const ticket = await ticketOf(publisher, ['--replicate', '1', path])
-    expect((await runTemporary(['cat', ticket], { bin })).bytes.equals(bytes)).toBe(true)
-    await publisher.stop()
-    expect((await runTemporary(['cat', ticket])).bytes.equals(bytes)).toBe(true)
-  },
-)
 
 test('restored publisher: gets its publications back, and not the withdrawn ones', async () => {
   const publisher = await spawnNode()

@@ -1,5 +1,5 @@
 /**
- * Runs in a network namespace: the mDNS library of version 0.2.0, configured as it was there.
+ * Runs in a network namespace: libp2p's mDNS library, configured with our service name.
  * Announces the multiaddrs in its arguments, and prints each response that it hears as a line of
  * JSON.
  */

@@ -34,7 +34,7 @@ function keepSending(from: LanMachine, host: string, packets: readonly Buffer[])
   return startOn(from, ['-e', script, ...packets.map((packet) => packet.toString('hex'))])
 }
 
-test.skipIf(!hasLan)('mdns: a node interoperates with the library used in 0.2.0', async () => {
+test.skipIf(!hasLan)("mdns: a node interoperates with libp2p's mDNS library", async () => {
   const lan = new Lan()
   const [current, old] = [lan.machine(), lan.machine()]
   current.addDeadEnd('docker0', '172.17.0.1/16')

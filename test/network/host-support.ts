@@ -60,7 +60,7 @@ export async function startHost(init: TestHostInit = {}): Promise<TestHost> {
     },
     {
       listen: ['/ip4/127.0.0.1/tcp/0'],
-      version: '0.0.0',
+      version: '0.5.0',
       redial: { minMs: 50, maxMs: 400 },
       ...init,
     },

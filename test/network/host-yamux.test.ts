@@ -64,7 +64,7 @@ test.each<[string, Buffer[]]>([
 
 test('yamux: a host accepts a frame with any content up to its window size, but no larger', async () => {
   const peer = await rawPeer((await startHost()).addr)
-  // Versions before 0.4.0 may send 768 KiB more than the largest window.
+  // A peer may send 768 KiB more than the largest window.
   const windowBytes = 2.75 * MIB
   const tooLarge = yamuxFrame({ type: data, streamId: 99, length: windowBytes + 1 })
   const body = Buffer.alloc(windowBytes, tooLarge)

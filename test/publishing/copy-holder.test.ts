@@ -103,13 +103,13 @@ function surveyOf(order: CopyOrder, findings: () => Findings): CopySurvey {
   return survey as unknown as CopySurvey
 }
 
-test('quota: updates are charged for their new chunks, and a publisher of 0.4.0 sends them', async () => {
+test('quota: updates are charged for their new chunks, and the publisher sends them', async () => {
   const it = await setUp(1.5 * MB)
   for (let version = 1; version <= 8; version++) {
     const site = await it.folder({ film: film(1), index: `version ${version}` })
     const order = await it.order(site)
     const { freeBytes = 0 } = await it.show(order)
-    const peer = { peerId: SELF, state: 'accepts' as const, repairs: true, freeBytes }
+    const peer = { peerId: SELF, state: 'accepts' as const, freeBytes }
     const peers = [{ ...peer, reliability: 1, latencyMs: 1 }]
     const facts = { ...order, self: order.publisher, peers, shortForMs: 1, graceMs: 0 }
     expect(planCopies(facts).targets).toEqual([SELF])

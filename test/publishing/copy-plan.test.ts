@@ -10,7 +10,7 @@ const GRACE_MS = 1_000
 const DAY_MS = 86_400_000
 
 function peer(peerId: string, state: PeerFinding['state'], rest: Partial<PeerFinding> = {}) {
-  const usual = { repairs: state === 'holds', freeBytes: 1e12, reliability: 1, latencyMs: 10 }
+  const usual = { freeBytes: 1e12, reliability: 1, latencyMs: 10 }
   return { peerId, state, ...usual, ...rest }
 }
 
@@ -35,17 +35,14 @@ test.each<[string, Partial<CopyFacts> & Pick<CopyFacts, 'peers'>, string[]]>([
   ['the first holder acts alone', { self: 'a', copies: 3, peers: [peer('b', 'holds'), FREE] }, ['z']],
   ['the second holder waits', { self: 'b', copies: 3, peers: [peer('a', 'holds'), FREE] }, []],
   ['the second holder takes over', { self: 'b', copies: 3, shortForMs: 2 * GRACE_MS, peers: [peer('a', 'holds'), FREE] }, ['z']],
-  ['nobody waits for an old version', { self: 'b', copies: 3, peers: [peer('a', 'holds', { repairs: false }), FREE] }, ['z']],
   ['too little space', { peers: [peer('a', 'accepts', { freeBytes: 999_999 })] }, []],
-  ['only the publisher asks an old version', { self: 'a', peers: [peer('b', 'legacy')] }, []],
   ['the holder of the previous version', { copies: 1, peers: [FREE, peer('far', 'accepts', { latencyMs: 200, hadPrevious: true })] }, ['far', 'z']],
   ['the order of preference', { peers: [
-    peer('old', 'legacy', { latencyMs: 1 }),
     peer('flaky', 'accepts', { latencyMs: 1, reliability: 0.5 }),
     peer('full', 'accepts', { latencyMs: 1, freeBytes: 2e6 }),
     peer('far', 'accepts', { latencyMs: 200 }),
     peer('near', 'accepts', { reliability: 0.97 }),
-  ] }, ['near', 'far', 'full', 'flaky', 'old']],
+  ] }, ['near', 'far', 'full', 'flaky']],
   ['a peer that never delivers', { peers: [peer('a', 'accepts', { latencyMs: 1, failures: 1 }), FREE] }, ['z', 'a']],
   ['a bounded number of attempts', { copies: 1, peers: [...'abcdefg'].map((id) => peer(id, 'accepts')) }, [...'abcd']],
 ])('copy plan: %s', (_, facts, targets) => {

@@ -19,14 +19,7 @@ import { quotaCells, quotaJson } from '../namespace/quotas.js'
 import { usageError } from '../output/errors.js'
 import { shown } from '../output/format.js'
 import { firstLine, isConfirmed, isInteractive } from '../questions.js'
-import {
-  ALLOW_LINKS_LEVEL,
-  checkNodeSupports,
-  DISPLAY_NAME_LEVEL,
-  foldersText,
-  HIDDEN_PAST_LEVEL,
-  withoutTrailingSlash,
-} from './folders.js'
+import { foldersText, withoutTrailingSlash } from './folders.js'
 
 interface UserOptions {
   role?: Role
@@ -128,14 +121,6 @@ async function change(
   const { client } = await context.running()
   const { signal } = context
   const { displayName } = options
-  if (options.readPath || options.addReadPath)
-    await checkNodeSupports('--read-path', client, { signal })
-  if (displayName !== undefined)
-    await checkNodeSupports('--display-name', client, { signal, level: DISPLAY_NAME_LEVEL })
-  if (options.allowLinks !== undefined)
-    await checkNodeSupports('--allow-links', client, { signal, level: ALLOW_LINKS_LEVEL })
-  if (options.hidePast)
-    await checkNodeSupports('--hide-past', client, { signal, level: HIDDEN_PAST_LEVEL })
   const { users, canHidePast } = await client.access.listUsers({}, { signal })
   const before = users.find((each) => each.name === name)
   const { changes, ...folders } = wantedFolders(name, options, isNew ? undefined : before)
@@ -150,8 +135,7 @@ async function change(
   const pastPaths = named.length > 0 ? named : folders.paths
   if ((options.showPast || options.hidePast) && (role || before?.role) === 'admin')
     throw usageError('an admin always sees the whole past', 'add: --role writer')
-  // A node that runs 0.3.0 ignores `changes`, and uses the lists instead.
-  const hasLists = isNew || role === 'admin' || changes.length > 0
+  const hasLists = isNew || role === 'admin'
   const answer = await client.access.setUser(
     {
       name,
@@ -277,7 +261,7 @@ function wantedFolders(
 
   function currentFolders(): Folders {
     if (role === 'admin') return { paths: ['/'] }
-    // An admin whose folders are all suspended keeps none. A node that runs 0.3.0 lists neither.
+    // An admin whose folders are all suspended keeps none.
     if (before?.role === 'admin' && before.keptFolders.length + before.suspended.length > 0)
       return editedFolders({ paths: [] }, before.keptFolders as FolderEdit[])
     // A personal folder is useless to a reader, who could never write to it.

@@ -44,7 +44,7 @@ const DIRECT_ADDR = /^\/(ip[46]|dns[46]?)\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
  */
 export function formatTicket({ cid, label, name, publisher, holders = [] }: Ticket): string {
   const fields = {
-    // A named ticket has no CID, so that 0.4.0 can't mistake an old version for the newest.
+    // A named ticket has no CID, so that no reader can mistake an old version for the newest.
     ...(label ? { label } : { cid: wireBytes(parseCid(cid).bytes) }),
     name,
     ...encodePeer(publisher.peerId, [

@@ -109,11 +109,11 @@ export function withdrawalNotes(removed: PinRemoveResponse): string[] {
     ...(length > 0 ? [stopped] : []),
     ...removed.servingHolders.map(
       (peerId) =>
-        `note: ${peerId} still serves it, because it runs 0.4.0 or earlier, or also keeps it for its owner or another publication`,
+        `note: ${peerId} still serves it, because it also keeps it for its owner or another publication`,
     ),
     ...removed.unreachedHolders.map(
       (peerId) =>
-        `note: ${peerId} could not be reached, and may serve it until it hears of the withdrawal. If it runs 0.4.0 or earlier, it keeps serving it even then`,
+        `note: ${peerId} could not be reached, and may serve it until it hears of the withdrawal`,
     ),
   ]
 }

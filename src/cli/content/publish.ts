@@ -4,7 +4,7 @@
  * temporary peer.
  */
 
-import { checkNameLabel, DpsError, toDpsError } from '../../base/index.js'
+import { checkNameLabel, DpsError } from '../../base/index.js'
 import {
   type CliCommand,
   type CommandContext,
@@ -163,11 +163,6 @@ export const publish: CliCommand = async (context, [given], options) => {
     await report.follow(connection.client.content.publishDirectory(request, call))
     if (policy !== undefined)
       await pinContent(context, report.roots.at(-1)!.cid, { name: bundle.name, policy })
-  }
-  if (naming && report.named === undefined) {
-    throw new DpsError('UNIMPLEMENTED', 'it was published without a name: the node is too old', {
-      hint: 'update the node to version 0.5.0 or later, and restart it',
-    })
   }
   if (publisher !== undefined) {
     await report.printTickets(publisher, { name, isBundled, isNeeded: naming !== undefined })
@@ -352,9 +347,7 @@ async function publishPaths(
     )
     return
   } catch (error) {
-    // A version 0.2.0 node can't filter folders, and responds with NOT_FOUND or UNIMPLEMENTED.
-    const needsUpload = isUnreadableForNode(error) || toDpsError(error).code === 'UNIMPLEMENTED'
-    if (report.added > before || connection.offline || !needsUpload) throw error
+    if (report.added > before || connection.offline || !isUnreadableForNode(error)) throw error
   }
   // The node may be running in a container or as another user, so read the files in this process
   // and upload them.

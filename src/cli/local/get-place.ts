@@ -55,7 +55,7 @@ export async function placeForTarget(
   if (isFolderPath) await requireParentFolder(join(wanted, name))
   const path = await placeFor(wanted, 'file', name)
   if (!force || kind !== 'directory' || path === wanted || statOf(path) !== undefined) return path
-  // There is nothing to overwrite, so this may be `-o EARLIER_DOWNLOAD --force` from before 0.4.0.
+  // There is nothing to overwrite, so the user may have meant `-o EARLIER_DOWNLOAD --force`.
   const hasSameName = basename(wanted) === name
   if ((isFolderPath && !hasSameName) || (await readdir(wanted)).length === 0) return path
   const update = `to update an earlier download there, ${updateHint(target, wanted)}`

@@ -30,8 +30,7 @@ export class SmallFileReader {
    * Reads a small file. Reads that start in the same event loop iteration share one call.
    *
    * @returns undefined if this or an earlier call failed. The caller should then download the file
-   *   on its own, which either succeeds (for example on an older node) or reports the specific
-   *   error
+   *   on its own, which either succeeds or reports the specific error
    */
   async read(cid: string): Promise<Uint8Array | undefined> {
     if (this.#hasFailed) return undefined

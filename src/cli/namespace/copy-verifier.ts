@@ -167,9 +167,7 @@ export class CopyVerifier {
       const verify = files.map(({ cid }) => cid)
       const { verified } = await runTask(context, name, 'backup', { verify })
       if (verified?.location) return { cids: verified.cids, location: verified.location }
-      context.note(
-        `warning: the node that runs the backup to ${name} is too old to verify this move; update it`,
-      )
+      context.note(`warning: the backup to ${name} did not verify this move`)
     } catch (error) {
       context.signal.throwIfAborted()
       context.noteAsIs(`warning: the backup to ${name} failed: ${toDpsError(error).message}`)

@@ -55,13 +55,7 @@ export const undo: CliCommand = async (context, [given], options) => {
         : {}
   const { client } = await context.node()
   const { signal, json } = context
-  const own = path === '' ? await limitedFolders(context, client) : []
-  // A node that runs 0.3.0 needs a limited caller's folder.
-  const request = {
-    path: own.length === 1 ? own[0]! : path,
-    ...when,
-    intoShared: options.intoShared === true,
-  }
+  const request = { path, ...when, intoShared: options.intoShared === true }
   const avoided = new Set<string>()
   let undone = 0
   let hasRemoved = false

@@ -37,16 +37,11 @@ interface QueuedEntry {
   sizeBytes: number
 }
 
-/** The outcome of an entry, or undefined if the node takes no batches. */
-type SentOutcome = PutOutcome | undefined
-
 /**
  * Sends entries in batches, and repeats them after an outage. The caller limits how many bytes it
  * hands over at a time.
  */
 export class PutBatches {
-  /** Becomes false when the node turns out to be older than version 0.5.0. */
-  isSupported = true
   /** The numbers of the changes for `undo` so far. A restart of the node begins a new one. */
   readonly changes = new Set<number>()
   readonly #context: CommandContext
@@ -56,7 +51,7 @@ export class PutBatches {
   /** Number of unordered batches in flight. */
   #running = 0
   // As in Nagle's algorithm, a partial batch waits while another one is in flight.
-  readonly #unordered = new Batcher<QueuedEntry, SentOutcome>({
+  readonly #unordered = new Batcher<QueuedEntry, PutOutcome>({
     concurrency: Infinity,
     choose: (waiting) => {
       const batch = firstBatch(waiting)
@@ -68,7 +63,7 @@ export class PutBatches {
       return await this.#sendAll(batch).finally(() => this.#running--)
     },
   })
-  readonly #ordered = new Batcher<QueuedEntry, SentOutcome>({
+  readonly #ordered = new Batcher<QueuedEntry, PutOutcome>({
     choose: firstBatch,
     handle: (batch) => this.#sendAll(batch),
   })
@@ -87,16 +82,16 @@ export class PutBatches {
   }
 
   /** Sends an entry, and rejects with its error if it has one. */
-  send(entry: Init<PutEntry>): Promise<SentOutcome> {
+  send(entry: Init<PutEntry>): Promise<PutOutcome> {
     return this.#unordered.add(queued(entry))
   }
 
   /** Like {@link send}, but the entry is stored after those of earlier calls to this method. */
-  sendInOrder(entry: Init<PutEntry>): Promise<SentOutcome> {
+  sendInOrder(entry: Init<PutEntry>): Promise<PutOutcome> {
     return this.#ordered.add(queued(entry))
   }
 
-  async #sendAll(batch: readonly QueuedEntry[]): Promise<Promise<SentOutcome>[]> {
+  async #sendAll(batch: readonly QueuedEntry[]): Promise<Promise<PutOutcome>[]> {
     const outcomes = new Map<QueuedEntry, PutOutcome>()
     let failure: unknown
     try {
@@ -107,7 +102,7 @@ export class PutBatches {
     return batch.map(async (each) => {
       const outcome = outcomes.get(each)
       if (outcome?.failure) throw errorOfFailure(outcome.failure)
-      if (outcome === undefined && failure !== undefined) throw failure
+      if (outcome === undefined) throw failure
       return outcome
     })
   }
@@ -123,7 +118,6 @@ export class PutBatches {
     outcomes: Map<QueuedEntry, PutOutcome>,
   ): Promise<void> {
     this.#signal.throwIfAborted()
-    if (!this.isSupported) return
     const { storage, pass, onRedundancy } = this.#init
     const open = batch.filter((each) => !outcomes.has(each))
     const entries = open.map(({ entry }) => entry)
@@ -132,11 +126,7 @@ export class PutBatches {
     const { put, change } = await client.sync.applyChanges(request, call).catch((error) => {
       throw timeoutAsOutage(error)
     })
-    if (put === undefined) {
-      this.isSupported = false
-      return
-    }
-    if (put.outcomes.length !== open.length)
+    if (put?.outcomes.length !== open.length)
       throw new DpsError('INTERNAL', 'the node did not report on every entry of a request')
     if (change > 0) this.changes.add(change)
     if (put.members > 0) onRedundancy?.(put)

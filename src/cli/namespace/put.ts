@@ -36,7 +36,7 @@ export interface UploadTreeInit extends Storage, UploadConditions {
 
 /**
  * Uploads a local file or folder tree to the drive, and passes the results to `report`. The whole
- * tree is one change for `undo`, unless the node restarts in between or is older than 0.5.0.
+ * tree is one change for `undo`, unless the node restarts in between.
  */
 export async function uploadTree(
   context: CommandContext,

@@ -7,14 +7,12 @@
  * - A file that may already be in the drive is first offered by its CID, and sent only if the node
  *   asks for it. As in a local `put`, its content decides, and not its size and time.
  * - A window limits the bytes that are being read or have not been acknowledged.
- * - A node before version 0.5.0 takes no batches, so each entry gets its own call.
  */
 
 import { createHash } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import type { BigIntStats } from 'node:fs'
 import { hostname } from 'node:os'
-import { posix } from 'node:path'
 import {
   type PathEntry,
   type PutAdded,
@@ -90,8 +88,6 @@ export class Uploader {
   readonly #call: { signal: AbortSignal }
   readonly #window = new ByteWindow(WINDOW_BYTES)
   readonly #reads = new FileLimit()
-  /** For a node that takes no batches: the creation of each folder that is still under way. */
-  readonly #creating = new Map<string, Promise<unknown>>()
   #doneBytes = 0
   #unsentBytes = 0
 
@@ -131,23 +127,13 @@ export class Uploader {
   async folder(item: UploadItem, conditions: UploadConditions = {}): Promise<PutAdded> {
     const { path, stats } = item
     const entry = { kind: 'directory' as const, path, ...attributesOf(stats), ...conditions }
-    const outcome = await this.#batches.sendInOrder(entry)
-    if (outcome !== undefined) return outcome.added!
-    const parent = this.#creating.get(posix.dirname(path))
-    const creating = Promise.resolve(parent).then(() =>
-      this.#holding(STREAM_BYTES, () => this.#mkdir(item, conditions)),
-    )
-    this.#creating.set(path, creating)
-    return await creating.finally(() => this.#creating.delete(path))
+    return (await this.#batches.sendInOrder(entry)).added!
   }
 
   /** Restores the attributes of new folders. Call it once their entries have been stored. */
   async restore({ path, stats }: UploadItem): Promise<void> {
-    const attributes = attributesOf(stats)
-    const entry = { kind: 'directory' as const, path, ...attributes, restores: true }
-    if (await this.#batches.sendInOrder(entry)) return
-    const { mode: _, ...others } = attributes
-    await this.#alone(({ namespace }) => namespace.setAttributes({ path, ...others }, this.#call))
+    const entry = { kind: 'directory' as const, path, ...attributesOf(stats), restores: true }
+    await this.#batches.sendInOrder(entry)
   }
 
   /** Creates a symlink. Its folder must exist. */
@@ -157,12 +143,7 @@ export class Uploader {
     { version }: Pick<UploadConditions, 'version'> = {},
   ): Promise<PutAdded> {
     const link = { path, target, version, ...attributesOf(stats) }
-    const outcome = await this.#batches.send({ kind: 'symlink', ...link })
-    if (outcome !== undefined) return outcome.added!
-    const made = await this.#alone(({ namespace }) =>
-      namespace.symlink({ ...link, since: this.#node.since }, this.#call),
-    )
-    return { ...NO_CONTENT, ...made, kind: 'symlink' }
+    return (await this.#batches.send({ kind: 'symlink', ...link })).added!
   }
 
   /**
@@ -181,13 +162,13 @@ export class Uploader {
       const { cid, chunks } = await this.#holding(Math.min(sizeBytes, STREAM_BYTES), () =>
         this.#reads.run(stats, () => identityOf(local, this.#chunking, this.signal)),
       )
-      const { added } = (await this.#batches.send({ ...entry, cid })) ?? {}
+      const { added } = await this.#batches.send({ ...entry, cid })
       if (added !== undefined) {
         this.#advance(sizeBytes, sizeBytes)
         return { ...added, chunks }
       }
     }
-    if (sizeBytes <= BATCHED_BYTES_MAX && this.#batches.isSupported) {
+    if (sizeBytes <= BATCHED_BYTES_MAX) {
       const outcome = await this.#holding(sizeBytes, async () => {
         const data = await this.#reads.run(stats, () => readUpTo(local, sizeBytes, this.signal))
         return data && (await this.#batches.send({ ...entry, data }))
@@ -233,7 +214,7 @@ export class Uploader {
       signal,
       ...attributesOf(stats),
       ...conditions,
-      ...(pass !== '' && this.#batches.isSupported && { pass }),
+      ...(pass !== '' && { pass }),
       sizeBytes: Number(stats.size),
       draft: Buffer.from(sha256(Buffer.from(`${hostname()} ${local}`))).toString('hex'),
     }
@@ -286,34 +267,9 @@ export class Uploader {
 
   /** Hashing a large file takes longer than asking whether the drive has one of that size. */
   async #isWorthOffering({ path, stats }: UploadItem): Promise<boolean> {
-    if (!this.#batches.isSupported) return false
     if (stats.size <= BATCHED_BYTES_MAX) return true
     const there = await this.#holding(MIB, () => this.find(path))
     return there?.sizeBytes === Number(stats.size)
-  }
-
-  /** Creates a folder on a node that takes no batches. */
-  async #mkdir({ path, stats }: UploadItem, { version, ttlMs = 0 }: UploadConditions) {
-    const node = this.#node
-    const folder = { ...NO_CONTENT, kind: 'directory' as const, path }
-    // This call changes no attributes. It only fails if the folder's version doesn't match.
-    if (version)
-      await node.call(({ namespace }) => namespace.setAttributes({ path, version }, this.#call))
-    const there = version === 0 ? undefined : await this.find(path)
-    if (there?.kind === 'directory') return { ...folder, version: there.version, replaced: true }
-    const { mode } = attributesOf(stats)
-    let attempts = 0
-    const made = await node.call(({ namespace }) => {
-      // On a retry, the previous attempt may already have created the folder.
-      const parents = attempts++ > 0 && version !== 0
-      return namespace.mkdir({ path, mode, ttlMs, parents }, this.#call)
-    })
-    return { ...folder, version: made.version, replaced: false }
-  }
-
-  /** Makes one call for one entry, as a node that takes no batches requires. */
-  #alone<T>(call: (client: ApiClient) => Promise<T>): Promise<T> {
-    return this.#holding(MIB, () => this.#node.call(call))
   }
 
   async #holding<T>(bytes: number, work: () => Promise<T>): Promise<T> {
@@ -330,15 +286,6 @@ export class Uploader {
     this.#unsentBytes += unsentBytes
     this.#init.onProgress?.(this.#doneBytes, this.#unsentBytes)
   }
-}
-
-const NO_CONTENT = {
-  cid: '',
-  sizeBytes: 0,
-  chunks: 0,
-  newBytes: 0,
-  unchanged: false,
-  updated: false,
 }
 
 /** Reads a local file, and returns the CID and the number of chunks that a `put` would give it. */

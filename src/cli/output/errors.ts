@@ -9,9 +9,6 @@ import { completeHint, type HintContext, NO_CONTEXT } from './hints.js'
 export const EXIT_PARTIAL = 3
 export const EXIT_INTERRUPTED = 130
 
-/** An older node gives no hint when it rejects a method that it doesn't know. */
-const OLDER_NODE_HINT = 'if the node runs an older version than this command, update and restart it'
-
 export interface ReportStyle {
   json: boolean
   colors: boolean
@@ -24,8 +21,7 @@ export interface ReportStyle {
 export function reportOf(thrown: unknown, style: ReportStyle): string {
   const error = toDpsError(thrown)
   const { code, reason, message } = error
-  const advice = error.hint ?? (code === 'UNIMPLEMENTED' ? OLDER_NODE_HINT : undefined)
-  const hint = advice && completeHint(advice, style.hints ?? NO_CONTEXT)
+  const hint = error.hint && completeHint(error.hint, style.hints ?? NO_CONTEXT)
   if (style.json) {
     const stack = style.stack ? error.stack : undefined
     return `${JSON.stringify({ error: { code, reason, message, hint, stack } })}\n`

@@ -1,6 +1,6 @@
 /** The `s3 key` commands, which create, list and revoke S3 access keys. */
 
-import { checkNodeSupports, foldersText } from '../access/folders.js'
+import { foldersText } from '../access/folders.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { localDay, shown } from '../output/format.js'
@@ -11,7 +11,6 @@ export async function createKey(
   { path, readOnly, user = '' }: { path: string; readOnly: boolean; user?: string | undefined },
 ) {
   const { client, url } = await context.running()
-  if (user !== '') await checkNodeSupports('--user', client, { signal: context.signal })
   // A bucket has the same permissions as the top-level folder with the same name.
   const request = { path: clusterPath(path).replace(/^s3:\//, ''), readOnly, user }
   const key = await client.s3.createKey(request, { signal: context.signal })

@@ -75,7 +75,7 @@ export class RecoveryNode {
       const { signal } = watching
       for await (const { notice } of client.recovery.watchRecovery({}, { signal })) onWait(notice)
     }
-    // Version 0.4.0 doesn't have this call, and `call` itself reports any other failure.
+    // `call` itself reports any failure.
     const watched = watch().catch(() => {})
     try {
       return await call
@@ -161,7 +161,7 @@ export class RecoveryNode {
   async #holdAlerts(client: ApiClient): Promise<ApiClient> {
     if (this.#noting !== undefined || this.isTemporary) return client
     const call = { signal: this.#context.signal, timeoutMs: NOTE_EVERY_MS }
-    // The recovery must not depend on it, and version 0.4.0 doesn't have this call.
+    // The recovery must not depend on it.
     const note = () => client.recovery.noteRecovery({}, call).catch(() => {})
     this.#noting = setInterval(note, NOTE_EVERY_MS).unref()
     await note()

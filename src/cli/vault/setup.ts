@@ -1,5 +1,5 @@
 /** The `vault add`, `vault set`, `vault rm` and `vault take-over` commands. */
-import { DpsError, HOUR_MS } from '../../base/index.js'
+import { HOUR_MS } from '../../base/index.js'
 import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
@@ -42,22 +42,10 @@ function exclusionsOf(options: Options): { paths: string[] } | undefined {
   return except === undefined ? undefined : { paths: (except || []).map(clusterPath) }
 }
 
-/**
- * Verifies that `--except` took effect, and prints the folders that the vault now excludes.
- *
- * @throws FAILED_PRECONDITION if the node ignored `--except`, as version 0.2 does with fields that
- *   it doesn't know
- */
-async function confirmExclusions(context: CommandContext, name: string, flags: Options) {
+/** Prints the folders that the vault excludes, if `--except` was given. */
+async function noteExclusions(context: CommandContext, name: string, flags: Options) {
   if (!flags.except) return
   const { excludedPaths } = (await chosenVaults(context, name))[0]!
-  if (excludedPaths.length === 0) {
-    throw new DpsError(
-      'FAILED_PRECONDITION',
-      `the node is running an older version of dps-node and ignored --except, so the vault '${name}' still backs up these folders`,
-      { hint: `update and restart it, then run: dps-node vault set ${name} --except FOLDER` },
-    )
-  }
   context.noteAsIs(`new snapshots exclude ${shown(excludedPaths.join(', '))}`)
 }
 
@@ -110,7 +98,7 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
     context.note(
       'warning: these credentials are temporary (AWS_SESSION_TOKEN); backups will stop when they expire',
     )
-  await confirmExclusions(context, name, flags)
+  await noteExclusions(context, name, flags)
   context.note(`the first backup is starting now; to wait for it, run: dps-node vault run ${name}`)
 }
 
@@ -172,7 +160,7 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
     { name: String(name), options },
     { signal: context.signal, timeoutMs: SETUP_TIMEOUT_MS },
   )
-  await confirmExclusions(context, String(name), flags)
+  await noteExclusions(context, String(name), flags)
   if (context.json) context.value({ event: 'changed', name })
   else context.line(`changed the vault ${shown(String(name))}`)
   if (flags.location !== undefined) noteMove(context, String(name))
@@ -212,7 +200,7 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   })
   if (context.json) context.value({ event: 'takenOver', name })
   else context.line(`this cluster now backs up to the vault ${shown(String(name))}`)
-  await confirmExclusions(context, String(name), flags)
+  await noteExclusions(context, String(name), flags)
   context.note('its settings were restored from a snapshot; check them with: dps-node vault status')
   if (place !== undefined) noteMove(context, String(name))
 }

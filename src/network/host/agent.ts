@@ -7,7 +7,7 @@ const NAME_TOKEN = ' name/'
 const NAME_CHARS_MAX = 64
 
 /**
- * Builds the agent string, for example `dps-node/0.2.0 node/20.20.2 name/alice`. The name is
+ * Builds the agent string, for example `dps-node/0.5.0 node/20.20.2 name/alice`. The name is
  * percent-encoded.
  */
 export function agentOf(version: string, name: string | undefined): string {

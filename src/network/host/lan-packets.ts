@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes the mDNS packets that peers use to find each other. They follow libp2p's
- * specification with our own service name, and are compatible with version 0.2.0:
+ * specification with our own service name:
  * https://github.com/libp2p/specs/blob/master/discovery/mdns.md
  */
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'

@@ -27,7 +27,7 @@ const HEARTBEAT_CHECKS = 2
  */
 const DEAD_CHECKS = 5
 /**
- * Replaces `DEAD_CHECKS` for a peer that sends no heartbeats (version 0.2.0) and may still be
+ * Replaces `DEAD_CHECKS` for a peer that sends no heartbeats (such as go-libp2p) and may still be
  * reading a backlog. It amounts to five minutes, because that peer sends nothing until our ping has
  * made it through the backlog.
  */

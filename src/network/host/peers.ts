@@ -22,7 +22,7 @@ export interface ConnectedPeer {
    * The most recently measured round-trip time. It is briefly absent after the connection opens.
    */
   latencyMs?: number
-  /** The agent string that the peer reported: `dps-node/0.2.0 …`. */
+  /** The agent string that the peer reported: `dps-node/0.5.0 …`. */
   agent?: string
   /** The node name that the peer reported. Any peer can claim any name. */
   name?: string

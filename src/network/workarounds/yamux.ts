@@ -32,8 +32,8 @@ const STANDARD_WINDOW_BYTES = 256 * 1024
 /** The window that the first window update grants, so that a transfer starts at full speed. */
 const FIRST_WINDOW_BYTES = 1024 * 1024
 /**
- * Number of bytes that a peer may send beyond its window. Versions 0.2.0 and 0.3.0 assume that a
- * stream starts with 1 MiB, and add every update to that.
+ * Number of bytes that a peer may send beyond its window. A member that is waiting for its update
+ * may assume that a stream starts with 1 MiB, and must still be able to vote and to serve chunks.
  */
 const TOLERATED_BYTES = FIRST_WINDOW_BYTES - STANDARD_WINDOW_BYTES
 /** The largest window, including the tolerance. */

@@ -71,8 +71,8 @@ export class CopyHolder {
   }
 
   /**
-   * Brings the pins in line with the orders, after a crash between the two writes or a time under 0.4.0.
-   * Call it once the book is loaded.
+   * Brings the pins in line with the orders, after a crash between the two writes, and migrates pins
+   * without claims. Call it once the book is loaded.
    */
   async start(): Promise<void> {
     const { book, peerId } = this.#components
@@ -83,7 +83,7 @@ export class CopyHolder {
     }
   }
 
-  /** 0.4.0 didn't record who wants a pin, but named it after the publisher if it had none before. */
+  /** Migrates a pin without claims. Such a pin is named after the publisher if it began as a copy. */
   async #assignClaims(cid: CID): Promise<void> {
     const { book, references, peerId } = this.#components
     const pin = await references.pinOf(cid)
@@ -215,7 +215,7 @@ export class CopyHolder {
   }
 
   /**
-   * Stores a copy for an order, or for a peer from before 0.4.0 that sends none.
+   * Stores a copy for an order.
    *
    * @param request.newSurvey starts a survey. Unless the publisher itself asks, the copy is kept only
    *   if too few others can prove theirs, so that replaying an order spreads nothing
@@ -225,7 +225,7 @@ export class CopyHolder {
    * @throws ALREADY_EXISTS if the copy is already on its way, or is not needed
    */
   async store<T>(
-    request: { cid: CID; by: string; order: CopyOrder | undefined; signal: AbortSignal },
+    request: { cid: CID; by: string; order: CopyOrder; signal: AbortSignal },
     keep: KeepCopy<T>,
     newSurvey: (order: CopyOrder, signal: AbortSignal) => CopySurvey,
   ): Promise<T> {
@@ -234,7 +234,7 @@ export class CopyHolder {
       return await this.#store(request, keep, newSurvey)
     } catch (error) {
       // A name must be able to move even if the quota has no space for two versions.
-      const isUpdate = order?.label && this.#components.book.versions(order).length > 0
+      const isUpdate = order.label && this.#components.book.versions(order).length > 0
       if (!isUpdate || toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
       return await this.#store({ ...request, replaces: order.label }, keep, newSurvey)
     }
@@ -261,13 +261,8 @@ export class CopyHolder {
     keep: KeepCopy<T>,
     newSurvey: (order: CopyOrder, signal: AbortSignal) => CopySurvey,
   ): Promise<T> {
-    const { book, references, quotaBytes } = this.#components
+    const { book, references } = this.#components
     const { cid, by, order, signal } = request
-    if (order === undefined) {
-      if (quotaBytes === 0) return await keep({})
-      const message = 'this node has a quota for each publisher, which needs version 0.4.0 or later'
-      throw new DpsError('FAILED_PRECONDITION', message)
-    }
     if (!order.cid.equals(cid))
       throw new DpsError('INVALID_ARGUMENT', 'the order is for another CID')
     const isRepair = by !== order.publisher
@@ -295,9 +290,7 @@ export class CopyHolder {
       }
       const pin = { claim: claimOf(order), sizeBytesMax: order.sizeBytes, guard, approve }
       const kept = await keep(isPinned ? pin : { ...pin, name: copyName(order.publisher) })
-      const record = await book.put(order)
-      record.chargedBytes = order.sizeBytes
-      await book.save(record)
+      await book.put(order)
       // A withdrawal may have arrived during the transfer.
       await this.adopt(arriving.order)
       await this.#space.trim(order.publisher)

@@ -400,16 +400,13 @@ export class CopyKeeper implements Part {
   /**
    * Stores a copy at another peer's request. See `CopyHolder.store` for the errors.
    *
-   * @param request.order the encoded `SignedOrder`, if the request has one
+   * @param request.order the encoded `SignedOrder`
    */
   async store<T>(
-    {
-      order: bytes,
-      ...request
-    }: { cid: CID; by: string; order: Uint8Array | undefined; signal: AbortSignal },
+    { order: bytes, ...request }: { cid: CID; by: string; order: Uint8Array; signal: AbortSignal },
     keep: (pin: Parameters<KeepCopy<T>>[0], signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
-    const order = bytes && decodeOrder(bytes)
+    const order = decodeOrder(bytes)
     const store = (signal: AbortSignal) =>
       this.#holder.store(
         { ...request, order, signal },
@@ -417,8 +414,8 @@ export class CopyKeeper implements Part {
         (order, signal) => this.#newSurvey(order, [request.by], signal),
       )
     const { signal } = request
-    const kept = await (order?.label ? this.names.receive(order, signal, store) : store(signal))
-    const record = order && this.#book.get(order)
+    const kept = await (order.label ? this.names.receive(order, signal, store) : store(signal))
+    const record = this.#book.get(order)
     // Learn about the other holders soon, while the requester is still there.
     if (record !== undefined) this.#schedule(record, Math.min(START_MS, this.#graceMs / 2))
     return kept
@@ -769,8 +766,7 @@ export class CopyKeeper implements Part {
           signal.throwIfAborted()
           failed.set(peerId, toDpsError(error))
         }
-        // A peer from before 0.4.0 refuses without a transfer.
-        isWasted ||= survey.peers.some((peer) => peer.peerId === peerId && peer.state !== 'legacy')
+        isWasted = true
         this.#failures.set(peerId, (this.#failures.get(peerId) ?? 0) + 1)
       }
     }

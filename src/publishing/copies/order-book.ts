@@ -34,8 +34,6 @@ export interface OrderRecord {
   madeCopies?: number | undefined
   /** Set while this node's pin doesn't match an order of its own that it has learned back. */
   isRestoring?: true | undefined
-  /** What 0.4.0 counts towards the publisher's quota for the copy on this node, in bytes. */
-  chargedBytes: number
 }
 
 interface OrderRow {
@@ -43,7 +41,6 @@ interface OrderRow {
   decidedAtMs?: number | undefined
   holders: [string, number][]
   shortSinceMs?: number | undefined
-  chargedBytes: number
 }
 
 /** The newest known order of a name, whose content may be missing here. */
@@ -94,14 +91,14 @@ export class OrderBook {
       try {
         const { decidedAtMs, ...row } = JSON.parse(Buffer.from(value).toString()) as OrderRow
         const order = decodeOrder(Buffer.from(row.order, 'base64'))
-        // Version 0.4.0 keeps this field when it replaces the order.
+        // In a row that 0.4.0 stored, this field may belong to an earlier order.
         if (decidedAtMs && knowsDecision(order, decidedAtMs)) order.decidedAtMs = decidedAtMs
         if (key.startsWith(NAME_ROW)) {
           const { follow, friends, isUnpinned } = row as Omit<NameRecord, 'order'>
           this.#indexName({ order, follow, friends, isUnpinned })
           continue
         }
-        // Version 0.4.0 leaves the label out of the key.
+        // A row that 0.4.0 stored has no label in its key.
         if (key !== keyOf(order)) misplaced.push({ key, order })
         if (order.sequence < (this.get(order)?.order.sequence ?? 0)) continue
         this.#index({
@@ -148,7 +145,7 @@ export class OrderBook {
   async put(order: CopyOrder, state?: Partial<OrderRecord>): Promise<OrderRecord> {
     const known = this.get(order)
     if (known !== undefined && known.order.sequence >= order.sequence) return known
-    const record = known ?? { order, holders: new Map(), shortSinceMs: undefined, chargedBytes: 0 }
+    const record = known ?? { order, holders: new Map(), shortSinceMs: undefined }
     Object.assign(record, state, { order })
     this.#index(record)
     await Promise.all([order.label && this.#moveName(order), this.save(record)])
@@ -204,8 +201,7 @@ export class OrderBook {
   saveName(record: NameRecord): Promise<void> {
     return this.#writes.run(async () => {
       if (this.name(record.order) !== record) return
-      // Version 0.4.0 reads this row as an order without a copy.
-      const row: OrderRow = { ...record, ...columnsOf(record.order), holders: [], chargedBytes: 0 }
+      const row = { ...record, ...columnsOf(record.order) }
       await this.#table.put(NAME_ROW + idOfName(record.order), Buffer.from(JSON.stringify(row)))
     })
   }

@@ -145,7 +145,7 @@ export class OwnOrders {
     const nowMs = this.#components.clock.now()
     // Once an order may have been deleted, later ones don't know of it.
     if (own.decidedAtMs === undefined || (!own.label && keptUntilMs(own) <= nowMs)) return false
-    // Version 0.4.0 lists no decisions, so only a clock that is still ahead gives it away.
+    // If a stored order lists no decisions, only a clock that is still ahead gives it away.
     if (!shown.decisionsMs?.length) return shown.sequence > nowMs
     return !knowsDecision(shown, own.decidedAtMs)
   }

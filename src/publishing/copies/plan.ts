@@ -15,12 +15,9 @@ export interface PeerFinding {
    * - `holds`: it has proven that it has a copy.
    * - `fetching`: it says that it is receiving one.
    * - `accepts`: it would store one.
-   * - `legacy`: it doesn't know orders, but may take a copy from a publisher whom it allows.
    * - `unusable`: it is offline, refuses, or has failed its proof.
    */
-  state: 'holds' | 'fetching' | 'accepts' | 'legacy' | 'unusable'
-  /** Whether it acts on orders itself. */
-  repairs: boolean
+  state: 'holds' | 'fetching' | 'accepts' | 'unusable'
   freeBytes: number
   /** Fraction of recent requests that it responded to, from 0 to 1. */
   reliability: number
@@ -78,25 +75,17 @@ export function planCopies(facts: CopyFacts): CopyPlan {
   const isPatient = shortForMs < graceMs + FETCHING_MS_MAX
   const arriving = isPatient ? peers.filter(({ state }) => state === 'fetching').length : 0
   const lacking = Math.max(0, copies - provenCopies(facts) - (facts.secondHand ?? 0) - arriving)
-  const isBefore = ({ peerId, state, repairs }: PeerFinding) =>
-    state === 'holds' && repairs && (peerId === publisher || peerId < self)
+  const isBefore = ({ peerId, state }: PeerFinding) =>
+    state === 'holds' && (peerId === publisher || peerId < self)
   const turn = self === publisher ? 0 : facts.peers.filter(isBefore).length
   const first = turn === 0 ? Math.max(0, (facts.firstCopies ?? 0) - arriving) : 0
   const missing = shortForMs < graceMs * (1 + turn) ? Math.min(lacking, first) : lacking
   if (missing === 0) return { missing, targets: [] }
   const isCandidate = ({ state, freeBytes }: PeerFinding) =>
-    state === 'accepts' ? freeBytes >= sizeBytes : state === 'legacy' && self === publisher
-  const rank = ({
-    state,
-    failures = 0,
-    freeBytes,
-    reliability,
-    latencyMs,
-    hadPrevious,
-  }: PeerFinding) => [
+    state === 'accepts' && freeBytes >= sizeBytes
+  const rank = ({ failures = 0, freeBytes, reliability, latencyMs, hadPrevious }: PeerFinding) => [
     failures,
     Number(!hadPrevious),
-    Number(state === 'legacy'),
     // Small differences in reliability are noise.
     -Math.round(reliability * 10),
     Number(freeBytes - sizeBytes < AMPLE_BYTES),
@@ -106,10 +95,9 @@ export function planCopies(facts: CopyFacts): CopyPlan {
   ]
   const compare = (a: PeerFinding, b: PeerFinding) =>
     rank(a).reduce((order, key, i) => order || key - rank(b)[i]!, 0)
-  const candidates = peers.filter(isCandidate).sort(compare)
-  // A legacy peer can't be asked beforehand, and refuses without a transfer.
-  const targets = candidates.filter(
-    ({ state }, i) => state === 'legacy' || i < missing + SPARE_TARGETS,
-  )
+  const targets = peers
+    .filter(isCandidate)
+    .sort(compare)
+    .slice(0, missing + SPARE_TARGETS)
   return { missing, targets: targets.map(({ peerId }) => peerId) }
 }

@@ -170,7 +170,7 @@ export class OrderRecovery {
 
   /**
    * Checks whether a person has asked for a pin after a withdrawal, which lists the requests that it
-   * knew of. One of 0.4.0 doesn't, but was signed by the time of its sequence, and before this run.
+   * knew of. One without that list was signed by the time of its sequence, and before this run.
    */
   #isAskedAfter({ createdAt, askedAt = createdAt }: Pin, withdrawal: CopyOrder): boolean {
     // Nobody has asked for a pin that was fetched back.

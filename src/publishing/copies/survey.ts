@@ -2,19 +2,15 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, Deadline, DpsError, Limit, toDpsError } from '../../base/index.js'
 import {
-  cidOf,
-  compareDigests,
   type DirectoryEntry,
   digestOf,
   directoryEntries,
   fileChunks,
   kindOf,
   type LoadManifest,
-  MAX_CHUNK_BYTES,
   openRoot,
-  sha256,
 } from '../../content/index.js'
-import type { ChunkClient, Reputation } from '../../exchange/index.js'
+import type { Reputation } from '../../exchange/index.js'
 import {
   type Challenge,
   type ChunkRange,
@@ -54,7 +50,6 @@ export interface SurveyComponents {
   store: Pick<ChunkStore, 'get' | 'quarantine'>
   host: Pick<Host, 'peerId' | 'peers' | 'learn'>
   discovery: Pick<Discovery, 'findProviders'>
-  client: Pick<ChunkClient, 'retrieve'>
   calls: Pick<CallClient, 'call'>
   reputation: Pick<Reputation, 'recordOf' | 'failed' | 'trusted'>
 }
@@ -112,14 +107,12 @@ export class CopySurvey {
   }
 
   /**
-   * Checks without a challenge whether a peer has a copy or would store one. A peer from before 0.4.0
-   * can't be asked.
+   * Checks without a challenge whether a peer has a copy or would store one.
    *
-   * @throws the peer's refusal, or UNIMPLEMENTED if it knows no orders
+   * @throws the peer's refusal
    */
   async requireWilling(peerId: string): Promise<void> {
-    if ((await this.#call(peerId, newChallenge([]))) === undefined)
-      throw new DpsError('UNIMPLEMENTED', 'the peer knows no orders')
+    await this.#call(peerId, newChallenge([]))
   }
 
   /**
@@ -147,14 +140,14 @@ export class CopySurvey {
     // Each peer gets its own nonce, so that it can't pass on another peer's proofs.
     const challenge = newChallenge(await this.#ranges)
     const mayHold = hasCopied || this.#knownHolders.has(peerId)
-    const found = await this.#ask(peerId, challenge, mayHold).catch((error) => {
+    const found = await this.#ask(peerId, challenge).catch((error) => {
       this.#signal.throwIfAborted()
       if (mayHold) reputation.failed(peerId)
       return { state: 'unusable' as const, error: toDpsError(error) }
     })
     const { latencyMs = UNKNOWN_MS } = host.peers().find((peer) => peer.peerId === peerId) ?? {}
     const { reliability = 1 } = reputation.recordOf(peerId) ?? {}
-    const finding = { peerId, repairs: false, freeBytes: 0, reliability, latencyMs, ...found }
+    const finding = { peerId, freeBytes: 0, reliability, latencyMs, ...found }
     this.#findings.set(peerId, finding)
     return finding
   }
@@ -170,9 +163,7 @@ export class CopySurvey {
     const show = async (peerId: string) => {
       const code = await this.#call(peerId, newChallenge([])).then(
         (answer) => {
-          // A peer from before 0.4.0 knows no orders, and so keeps its copy.
-          const serves = answer ? answer.state === 'holds' : this.#knownHolders.has(peerId)
-          if (serves) this.serving.add(peerId)
+          if (answer.state === 'holds') this.serving.add(peerId)
           return undefined
         },
         (error) => toDpsError(error).code,
@@ -192,16 +183,11 @@ export class CopySurvey {
       .map(({ peerId }) => peerId)
   }
 
-  /** Sends a check, and takes note of a newer order. Returns undefined if the peer knows no orders. */
-  async #call(peerId: string, challenge: Challenge): Promise<CopyAnswer | undefined> {
+  /** Sends a check, and takes note of a newer order. */
+  async #call(peerId: string, challenge: Challenge): Promise<CopyAnswer> {
     const call = { signal: this.#signal, timeoutMs: CHECK_TIMEOUT_MS, replyBodyBytesMax: 0 }
     const request = { payload: encodeCheck(this.order, challenge, this.firstCopies) }
-    const reply = await this.#components.calls
-      .call(peerId, METHOD.checkCopy, request, call)
-      .catch((error) => {
-        if (toDpsError(error).code !== 'UNIMPLEMENTED') throw error
-      })
-    if (reply === undefined) return undefined
+    const reply = await this.#components.calls.call(peerId, METHOD.checkCopy, request, call)
     const answer = decodeAnswer(reply.payload)
     const { order } = answer
     // The publisher may have ordered the same CID under other labels too.
@@ -240,15 +226,10 @@ export class CopySurvey {
   async #ask(
     peerId: string,
     challenge: Challenge,
-    mayHold: boolean,
   ): Promise<Pick<PeerFinding, 'state'> & Partial<SurveyedPeer>> {
     const { store, reputation } = this.#components
     const checkedMs = performance.now()
     const answer = await this.#call(peerId, challenge)
-    if (answer === undefined) {
-      const holds = mayHold && (await this.#sendsBlocks(peerId, challenge))
-      return { state: holds ? 'holds' : 'legacy' }
-    }
     const { state, proofs, freeBytes = 0, witnessed = [] } = answer
     if (state !== 'holds' && !reputation.trusted(peerId))
       throw new DpsError('DATA_LOSS', 'the peer has recently sent corrupt data')
@@ -258,17 +239,7 @@ export class CopySurvey {
     // At least one range must have been compared.
     if (wrongProofs(own, theirs).includes(true) || own.every(({ length }) => length === 0))
       throw new DpsError('DATA_LOSS', 'the peer could not prove that it has the copy')
-    return { state, repairs: true, witnessed, checkedMs }
-  }
-
-  /** Checks a holder from before 0.4.0, which gives no proofs, by fetching one of the blocks. */
-  async #sendsBlocks(peerId: string, { ranges }: Challenge): Promise<boolean> {
-    const { digest } = ranges.at(-1)!
-    const call = { signal: this.#signal, timeoutMs: CHECK_TIMEOUT_MS }
-    const bytes = await this.#components.client
-      .retrieve(peerId, cidOf('chunk', digest), MAX_CHUNK_BYTES, call)
-      .catch(() => undefined)
-    return bytes !== undefined && compareDigests(sha256(bytes.subarray()), digest) === 0
+    return { state, witnessed, checkedMs }
   }
 
   /** Picks a range of the root block, and ranges of chunks at random offsets of the content. */

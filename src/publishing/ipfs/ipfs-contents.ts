@@ -180,7 +180,7 @@ export class IpfsContents {
 
   /**
    * Checks whether the data below a UnixFS node is still public. This is needed because the table
-   * also keeps the nodes of content that is no longer public, and 0.4.0 recorded no sources.
+   * also keeps the nodes of content that is no longer public, and a stored row may have no sources.
    */
   async #isPublicBelow(bytes: Uint8Array, options: AbortOptions): Promise<boolean> {
     // Skip empty files, empty folders and symlinks. Their blocks are always public, so they don't

@@ -55,8 +55,7 @@ export interface DataDirPaths {
   /** File that lists the node's disks. It exists only if the node has disks other than `disk`. */
   disks: string
   /**
-   * File that lists the protected disks, each of which runs its own cluster member. Because of its
-   * name, this file is also deleted by `reset` in release 0.2.0.
+   * File that lists the protected disks, each of which runs its own cluster member.
    */
   protectedDisks: string
   meta: string

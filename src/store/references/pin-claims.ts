@@ -15,7 +15,7 @@ export interface PinClaim {
 export const OWNER = ''
 /**
  * The expiry time of an ended pin. It is neither public nor listed among the pins, but keeps its chunks
- * until their space is needed. To 0.4.0 it is an expired pin.
+ * until their space is needed.
  */
 export const ENDED_AT = 0
 

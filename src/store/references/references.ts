@@ -281,7 +281,7 @@ export class References implements Part {
     })
   }
 
-  /** Records who wants a pin that has no claims yet, because 0.4.0 has written it. */
+  /** Records who wants a pin that was stored without claims. */
   assignClaims(cid: CID, claims: PinClaim[]): Promise<void> {
     return this.#change(async () => {
       const row = await this.#roots.pinRow(cid)

@@ -273,7 +273,7 @@ export class LocalScan {
       name === found.name || (traits.foldsUnicode && name.normalize() === found.name.normalize())
     if (!hasName || kind !== found.stat.kind) return undefined
     const { inode } = found.stat
-    // Version 0.2.0 saved large inode numbers as rounded values.
+    // Migrates a record that has only the rounded value of a large inode number.
     if (typeof inode === 'bigint' && item.inode === Number(inode)) {
       item.inode = inode
       tree.unsaved.add(item)

@@ -49,8 +49,7 @@ export interface PairFacts {
   revision: number
   traits: DiskTraits
   /**
-   * The last known storage layout. Absent before the first scan, and if the pair has only been
-   * synced by version 0.2.0.
+   * The last known storage layout. Absent until a scan has recorded it.
    */
   layout?: KnownLayout
   /** The value of `PlanRules.sharedIndex` that was recorded at the last merge. */
@@ -84,9 +83,8 @@ export interface PairFacts {
 interface FactsRecord extends PairFacts {
   format: number
   /**
-   * A value that changes with every write. Unless it was written by version 0.2.0, it ends with `#`
-   * and the checksum of all records. The checksum is not a separate field, because that version
-   * would preserve such a field without updating it.
+   * A value that changes with every write. It ends with `#` and the checksum of all records, except
+   * in a database that was stored without checksums.
    */
   generation: string
   items: number
@@ -101,7 +99,7 @@ type EntryRecord = 0 | 1 | [number, string, number, string | null, number, numbe
 type ItemRecord = [
   id: number,
   version: number,
-  /** The inode number, rounded if it is large, because version 0.2.0 expects a plain number. */
+  /** The inode number, rounded if it is large. See `exactInode`. */
   inode: number,
   diskMtimeMs: number,
   ctimeMs: number,
