@@ -73,6 +73,8 @@ const ERROR_REASONS = {
    * damaged, and nothing was changed.
    */
   OTHER_FORMAT: 'any node',
+  /** The node, peer, device or mount that the message names must be updated first. */
+  PROGRAM_TOO_OLD: 'any node',
   /**
    * A disk doesn't have enough free space for a write. The HTTP status is 507. Quotas and rate
    * limits use the same error code.

@@ -1,5 +1,11 @@
-/** Compares dps-node version numbers such as `0.5.0`. Suffixes such as `-rc.1` are ignored. */
+/**
+ * Compares dps-node version numbers such as `0.5.0`, and refuses programs that are too old. Suffixes
+ * such as `-rc.1` are ignored.
+ */
+import { DpsError } from './errors.js'
 
+/** The oldest release that can run beside this one. Stored data of every release still opens. */
+const OLDEST_SUPPORTED = '0.5.0'
 const VERSION = /^(\d{1,5})\.(\d{1,5})\.(\d{1,5})(?:[-+][\w.+-]{1,32})?$/
 
 /**
@@ -25,6 +31,31 @@ export function isOlderVersion(version: string | undefined, than: string | undef
 export function newestVersion(programs: readonly { version?: string | undefined }[]): string {
   const versions = programs.map(({ version = '' }) => version).filter(isVersion)
   return versions.sort((a, b) => rankOf(b) - rankOf(a))[0] ?? ''
+}
+
+/**
+ * Creates the error for a program that is older than the oldest supported release. The remedy is
+ * part of the message, because logs and status reports omit hints.
+ *
+ * @param who the program, such as "the node nas"
+ */
+export function oldProgramError(
+  who: string,
+  { version, restart = 'restart it' }: { version?: string | undefined; restart?: string } = {},
+): DpsError {
+  const runs = version === undefined ? 'a version of dps-node that' : `dps-node ${version}, which`
+  const remedy = `install version ${OLDEST_SUPPORTED} or later there and ${restart}`
+  return new DpsError('FAILED_PRECONDITION', `${who} runs ${runs} is too old; ${remedy}`, {
+    reason: 'PROGRAM_TOO_OLD',
+  })
+}
+
+/**
+ * Returns the {@link oldProgramError} if `version` is too old. A program that reports no valid
+ * version, such as another implementation, is not refused.
+ */
+export function refusalOfVersion(who: string, version: string | undefined): DpsError | undefined {
+  return isOlderVersion(version, OLDEST_SUPPORTED) ? oldProgramError(who, { version }) : undefined
 }
 
 function rankOf(version = ''): number {

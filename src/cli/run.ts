@@ -185,6 +185,7 @@ async function runCommand(invocation: Invocation, context: RunContext): Promise<
     signal,
     hints: style.hints,
     acceptsStale: onlyReads(name, command.args),
+    acceptsOldNode: name === 'status',
     verbose: globals.verbose ?? false,
     remote: remoteOf(nodeUrl, io.env),
     colors: {

@@ -52,6 +52,7 @@ import {
 import { awaitable } from './awaitable.js'
 import { type ChangesOptions, type DriveChange, type DriveChanges, openChanges } from './changes.js'
 import { decode, errorFromConnect } from './codec.js'
+import { refuseOldNode } from './old-node.js'
 import { isClusterPath, pathUrl, queryOf } from './paths.js'
 import {
   clientClosed,
@@ -97,6 +98,13 @@ export interface ApiClientInit {
    * @default reads are linearizable, and fail without a quorum
    */
   onStale?: ((since: string) => void) | undefined
+  /**
+   * Asks for the node's version before the first call, and fails every call except `node.id` with
+   * the reason PROGRAM_TOO_OLD until the node has been updated.
+   *
+   * @default false
+   */
+  checksVersion?: boolean | undefined
   /** Called by {@link ApiClient.close} to release resources that this client owns. */
   onClose?: (() => Promise<void>) | undefined
 }
@@ -330,6 +338,7 @@ const NO_WAY: ReadonlySet<string> = new Set([
   'EAI_AGAIN',
 ])
 
+const ID_METHOD = 'dps.api.v1.NodeService/Id'
 const IPFS_PREFIX = /^(?:\/ipfs\/|ipfs:\/\/)/
 
 /**
@@ -401,13 +410,16 @@ export class ApiClient {
   readonly #connect: ApiClientInit['connect']
   readonly #onClose: ApiClientInit['onClose']
   #agent: Agent | undefined
+  #mustCheckVersion: boolean
   /**
    * Number of times {@link close} has been called. A request compares it before and after an
    * `await` to detect a concurrent close. Calls made after a close simply reconnect.
    */
   #closings = 0
 
-  constructor({ url, token, requestId, tls = {}, onStale, onClose, connect }: ApiClientInit) {
+  constructor(init: ApiClientInit) {
+    const { url, token, requestId, tls = {}, onStale, onClose, connect } = init
+    this.#mustCheckVersion = init.checksVersion ?? false
     this.#onClose = onClose
     this.#connect = connect
     this.#onStale = onStale
@@ -460,9 +472,16 @@ export class ApiClient {
         ? (message: ApiMessage, options?: ApiCallOptions) =>
             awaitable(this.#stream(method, message, options), name)
         : (message: ApiMessage, options?: ApiCallOptions) =>
-            this.#unary.call(method, message, options)
+            this.#mustCheckVersion && method.path !== ID_METHOD
+              ? this.#checkVersion(options).then(() => this.#unary.call(method, message, options))
+              : this.#unary.call(method, message, options)
     }
     return client as C
+  }
+
+  async #checkVersion({ signal, timeoutMs }: ApiCallOptions = {}): Promise<void> {
+    await refuseOldNode(this, { signal, timeoutMs })
+    this.#mustCheckVersion = false
   }
 
   async #callByHttp(
@@ -889,6 +908,8 @@ export class ApiClient {
 
   async #request(options: RequestOptions): Promise<ClientRequest> {
     const closings = this.#closings
+    if (this.#mustCheckVersion && !options.path?.endsWith(ID_METHOD))
+      await this.#checkVersion({ signal: options.signal })
     // Load the HTTP module lazily, because most commands make no HTTP requests.
     const { Agent, request } = await (this.#tls ? import('node:https') : import('node:http'))
     if (closings !== this.#closings) throw clientClosed()

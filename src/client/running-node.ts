@@ -19,6 +19,8 @@ export interface RunningNode {
   token: string
   pid: number
   instanceId: string
+  /** True if `api.json` doesn't state a version, so that a client has to ask the node for it. */
+  checksVersion?: true
   /**
    * True if the process is a device rather than a node. In that case, `url` serves only the
    * requests in `paired-device/control.ts`.
@@ -47,11 +49,12 @@ export function readApiFile(dataDir: string): RunningNode | undefined {
   try {
     const parsed: unknown = JSON.parse(readOwnedFile(join(dataDir, 'api.json')))
     if (typeof parsed !== 'object' || parsed === null) return undefined
-    const { url, token, pid, instanceId, isDevice } = parsed as Record<string, unknown>
+    const { url, token, pid, instanceId, isDevice, version } = parsed as Record<string, unknown>
     if (typeof url !== 'string' || typeof token !== 'string') return undefined
     if (typeof pid !== 'number' || !Number.isInteger(pid) || pid <= 0) return undefined
     const kind = isDevice === true && ({ isDevice } as const)
-    return { url, token, pid, instanceId: String(instanceId ?? ''), ...kind }
+    const check = version === undefined && ({ checksVersion: true } as const)
+    return { url, token, pid, instanceId: String(instanceId ?? ''), ...kind, ...check }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     // The node belongs to another user, so reporting "no node is running" would be wrong.

@@ -30,7 +30,7 @@ import {
   Reputation,
 } from '../exchange/index.js'
 import { SLAB_BYTES } from '../ingest/index.js'
-import { DhtClient, Host, type HostInit, newIdentity } from '../network/index.js'
+import { DhtClient, Host, type HostInit, newIdentity, withoutOldPeers } from '../network/index.js'
 import type { Log } from '../observability/index.js'
 import {
   type NameResolution,
@@ -120,7 +120,7 @@ export class TemporaryPeer {
     this.#blocks = blocks
     this.#dht = new DhtClient(host, log)
     this.#resolver = new NameResolver({ host, discovery: this.#dht, log })
-    this.#client = new ChunkClient({ streams: host, log })
+    this.#client = new ChunkClient({ streams: withoutOldPeers(host), log })
     this.#server = new ChunkServer(
       {
         streams: host,

@@ -146,6 +146,8 @@ const OUTAGE_NOTICE_MS = 5_000
  * that its file has changed.
  */
 const CHANGED_WAIT_MS = 2_000
+/** How long the search for other providers continues after one was refused as too old. */
+const REFUSED_WAIT_MS = 10_000
 /**
  * Minimum chunk size, in bytes, for referrals. For smaller chunks, a referral would cost about as
  * much as it saves.
@@ -208,6 +210,8 @@ export class FetchSession {
   #unreadable: Unreadable | undefined
   #askedWhyMs = 0
   #isInOutage = false
+  /** The error of the last provider that was refused as too old. */
+  #refusal: DpsError | undefined
 
   constructor(components: FetchSessionComponents, init: FetchSessionInit) {
     this.#components = components
@@ -608,6 +612,10 @@ export class FetchSession {
     if (error.reason === 'SOURCE_CHANGED') job.changedAtMs ??= performance.now()
     if (error instanceof PeerViolationError) {
       this.#drop(peer, 'violation', error.message)
+    } else if (error.reason === 'PROGRAM_TOO_OLD') {
+      this.#refusal = error
+      peer.answered()
+      this.#providers.drop(peer)
     } else {
       switch (error.code) {
         case 'NOT_FOUND':
@@ -759,6 +767,10 @@ export class FetchSession {
 
   #failStalled(nowMs: number, silentMs: number): void {
     const { stallTimeoutMs, outage } = this.#init
+    const refusal = this.#providers.usable === 0 ? this.#refusal : undefined
+    if (refusal !== undefined && silentMs >= Math.min(REFUSED_WAIT_MS, stallTimeoutMs))
+      for (const job of [...this.#jobs])
+        if (job.holders.length === 0 && !this.#awaitsReturn(job)) this.#fail(job, refusal)
     if (silentMs < stallTimeoutMs) return
     for (const job of [...this.#jobs]) {
       const timeoutMs = this.#awaitsReturn(job) ? outage!.timeoutMs : stallTimeoutMs

@@ -13,6 +13,7 @@ import {
   findRunningNode,
   isDevice,
   isNodeUrl,
+  refuseOldNode,
   trustedBy,
   trustedWithKey,
 } from '../client/index.js'
@@ -72,7 +73,8 @@ export interface RemoteNodeOptions extends ConnectOptions {
  *   reached
  * @throws UNAUTHENTICATED if the token is rejected or the certificate is not trusted
  * @throws INVALID_ARGUMENT if `url` is malformed, or only one of `url` and `token` is given
- * @throws FAILED_PRECONDITION if a newer version has used the device's data directory
+ * @throws FAILED_PRECONDITION if a newer version has used the device's data directory, or with the
+ *   reason PROGRAM_TOO_OLD if the node must be updated
  * @throws DEADLINE_EXCEEDED if the node does not respond in time
  */
 export async function connect(
@@ -94,7 +96,7 @@ export async function connect(
 
 async function checked(client: ApiClient, signal: AbortSignal): Promise<ApiClient> {
   try {
-    await client.node.id({}, { signal })
+    await refuseOldNode(client, { signal })
   } catch (error) {
     await client.close()
     throw error
@@ -146,7 +148,7 @@ async function local({ onStale, ...options }: LocalNodeOptions): Promise<ApiClie
   const found = await findRunningNode(dataDir).catch((error) => {
     throw toDpsError(error)
   })
-  if (found !== undefined) return new ApiClient({ ...found, onStale })
+  if (found !== undefined) return new ApiClient({ url: found.url, token: found.token, onStale })
   throw new DpsError('UNAVAILABLE', `no node is running on ${dataDir}`, {
     reason: 'NODE_NOT_RUNNING',
     hint: 'start one with: dps-node',

@@ -17,6 +17,7 @@ export {
   startKeeper,
 } from './keeper.js'
 export { listMounts, mountPointOf, SOURCE_PREFIX, unmount } from './mounts.js'
+export { admitNode } from './node-link.js'
 export { checkSuccessor, reloadMount } from './reload.js'
 export { checkTakeover, serveMount } from './server.js'
 export { claimSlot, pendingJournals, unmountAndSave } from './slots.js'

@@ -1,7 +1,7 @@
 /** The mount's connection to the node. Calls are retried while the drive is unreachable. */
 import type { PathEntry } from '../api-protocol/index.js'
 import { childController, DpsError, delay, toDpsError, withDeadline } from '../base/index.js'
-import type { ApiClient } from '../client/index.js'
+import { type ApiClient, refuseOldNode } from '../client/index.js'
 import { ErrnoError } from './errors.js'
 
 /**
@@ -211,6 +211,20 @@ export class NodeLink {
     this.#ready = undefined
     this.epoch++
     client.close()
+  }
+}
+
+/**
+ * Returns a new client, unless its node is too old. {@link NodeLinkInit.connect} must make this
+ * check, because a call that fails may give up its changes, whereas a failure to connect keeps them.
+ */
+export async function admitNode(client: ApiClient): Promise<ApiClient> {
+  try {
+    await refuseOldNode(client, { timeoutMs: CALL_MS })
+    return client
+  } catch (error) {
+    client.close()
+    throw error
   }
 }
 

@@ -41,13 +41,26 @@ export function serversOf(folder: string, { onlyVisible = false } = {}): number[
     const isVisible = () =>
       readProc(pid, 'environ').split('\0').includes(`${DEVICE_VARIABLE}=${mount?.device}`)
     if (onlyVisible && !isVisible()) return false
-    try {
-      const args = commandLineOf(pid)
-      return JSON.parse(args[args.indexOf('--serve') + 1]!).folder === folder
-    } catch {
-      return false
-    }
+    return serveOptionsOf(pid)?.folder === folder
   })
+}
+
+/** Checks whether `folder` has a server that is too old to state its mount point. */
+export function hasOldServer(folder: string): boolean {
+  return processIds().some((pid) => {
+    const options = serveOptionsOf(pid)
+    const journal = `/${encodeURIComponent(folder)}.journal`
+    return options?.folder === undefined && String(options?.journalPath).endsWith(journal)
+  })
+}
+
+function serveOptionsOf(pid: number): { folder?: unknown; journalPath?: unknown } | undefined {
+  try {
+    const args = commandLineOf(pid)
+    return JSON.parse(args[args.indexOf('--serve') + 1]!)
+  } catch {
+    return undefined
+  }
 }
 
 function readProc(pid: number | 'self', name: string): string {

@@ -6,12 +6,12 @@
 import { execFile } from 'node:child_process'
 import { realpath, statfs } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import { DpsError, delay, isAlive, withDeadline } from '../base/index.js'
+import { DpsError, delay, isAlive, oldProgramError, withDeadline } from '../base/index.js'
 import type { FuseDevice } from './device.js'
 import type { FileSystem } from './file-system.js'
 import type { MountJournal } from './journal.js'
 import type { Notifier } from './notifier.js'
-import { commandLineOf, openPathOf, serversOf } from './processes.js'
+import { commandLineOf, hasOldServer, openPathOf, serversOf } from './processes.js'
 import type { FuseRequest } from './protocol/request.js'
 
 /** The signal that asks a server to make way for a successor. */
@@ -121,9 +121,11 @@ export class Reloader {
 export async function reloadMount(folder: string, program: string): Promise<void> {
   const servers = serversOf(folder)
   if (servers.length === 0) {
+    if (hasOldServer(folder))
+      throw oldProgramError(`the mount at ${folder}`, { restart: 'unmount and mount it again' })
     const message = `no mount of yours at ${folder} can be reloaded`
     throw new DpsError('FAILED_PRECONDITION', message, {
-      hint: "use sudo for root's mounts. A mount made by version 0.4.0 must be unmounted and mounted again",
+      hint: "use sudo for root's mounts",
     })
   }
   for (const pid of servers) await checkProgram(pid, program)

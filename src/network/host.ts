@@ -59,6 +59,7 @@ import { InboundLimiter } from './host/limits.js'
 import { libp2pLogger } from './host/log.js'
 import { NetworkMonitor } from './host/monitor.js'
 import { Neighbours } from './host/neighbours.js'
+import { refuseOldAgent } from './host/old-peers.js'
 import { advertisedAddrs, listenAddrsOf } from './host/own-addresses.js'
 import {
   type ConnectedPeer,
@@ -555,6 +556,17 @@ export class Host implements Part, StreamOpener {
   }
 
   /**
+   * Checks that a connected peer is not too old. Members always pass, because they must keep
+   * serving the drive until they are updated.
+   *
+   * @throws FAILED_PRECONDITION (PROGRAM_TOO_OLD)
+   */
+  async refuseOldPeer(peerId: string, options: AbortOptions = {}): Promise<void> {
+    const facts = this.#members.isMember(peerId) ? undefined : this.#facts.get(peerId)
+    if (facts !== undefined) await refuseOldAgent(peerId, facts, options)
+  }
+
+  /**
    * Opens a stream on a dedicated connection, on which this node opens no other protocol. It reuses
    * a connection that either side has reserved for this protocol, or dials a new one. A reserved
    * connection is not evicted when the connection limit is reached.
@@ -689,6 +701,7 @@ export class Host implements Part, StreamOpener {
     if (facts !== undefined && agent !== undefined) facts.agent = agent
     if (facts !== undefined) facts.listenAddrs = listenAddrs
     if (facts !== undefined) facts.referral = referralAddrs(listenAddrs, connection.remoteAddr)
+    facts?.onIdentified?.()
     await this.#renewAddresses(peer)
     if (!protocols.includes(this.kadProtocol)) return
     const proven = isDialled(connection) ? [withoutPeer(connection.remoteAddr)] : []

@@ -14,7 +14,7 @@ import {
   Reputation,
 } from '../exchange/index.js'
 import { CachedContents } from '../healing/index.js'
-import { Discovery, type Host, IpfsDht } from '../network/index.js'
+import { Discovery, type Host, IpfsDht, withoutOldPeers } from '../network/index.js'
 import {
   BitswapServer,
   CopyKeeper,
@@ -242,7 +242,7 @@ function swarmOf(
     },
     { strategy, intervalMs },
   )
-  const client = new ChunkClient({ streams: host, log, metrics, userDelays })
+  const client = new ChunkClient({ streams: withoutOldPeers(host), log, metrics, userDelays })
   const reputation = new Reputation()
   const offers = new Offers()
   const isClusterOnly = settings.node.mode === 'cluster_only'

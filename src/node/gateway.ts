@@ -324,7 +324,8 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
     if (settings.diskOf === undefined) parts.push(relays, webAddress)
   }
   if (!settings.offline) {
-    parts.push(apiFile(dir.paths.api, () => ({ url: api.url, token, instanceId })))
+    const { version } = settings
+    parts.push(apiFile(dir.paths.api, () => ({ url: api.url, token, instanceId, version })))
   }
   /** Marks the node as ready. It is started after all other services. */
   const ready: Part = {

@@ -80,7 +80,7 @@ export class DeviceDaemon {
     const log = await createLog({ ...init.log, bindings: { instance_id: instanceId } })
     const link = DeviceLink.open(dataDir, { addrs, mdns, log, holdsLock: true })
     let dir: DataDir | undefined
-    const client = link.client()
+    const client = link.client({ checksVersion: true })
     const close = async () => {
       client.close()
       await link.close().finally(() => dir?.close())

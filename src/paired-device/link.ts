@@ -118,7 +118,7 @@ export class DeviceLink {
    * and with UNAUTHENTICATED if the device was removed. The next call then searches for a node
    * again.
    */
-  client(init: Pick<ApiClientInit, 'onStale' | 'onClose'> = {}): ApiClient {
+  client(init: Pick<ApiClientInit, 'onStale' | 'onClose' | 'checksVersion'> = {}): ApiClient {
     const { token } = this.#file
     return new ApiClient({ ...init, url: 'http://localhost', token, connect: () => this.socket() })
   }

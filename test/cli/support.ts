@@ -115,7 +115,7 @@ export async function fakeNode(fakes: Fakes = {}): Promise<FakeNode> {
   const dataDir = await tempDir()
   const { url } = await startApi(fakes)
   await writeFile(join(dataDir, 'version.json'), JSON.stringify({ dataFormat: FORMAT }))
-  const api = { url, token: TOKEN, pid: process.pid, instanceId: 'i1' }
+  const api = { url, token: TOKEN, pid: process.pid, instanceId: 'i1', version: '0.5.0' }
   await writeFile(join(dataDir, 'api.json'), JSON.stringify(api))
   return {
     dataDir,

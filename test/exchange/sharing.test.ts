@@ -80,7 +80,7 @@ test('sharing: the publisher sends each chunk once, and no fetcher sends it more
   for (const { served } of fetchers) expect(served.chunks).toBeLessThanOrEqual(2 * chunks.length)
 })
 
-test('sharing: a fetcher that doesn't share gets every chunk from the publisher', async () => {
+test('sharing: a fetcher that does not share gets every chunk from the publisher', async () => {
   const chunks = chunksOf(4, CHUNK_BYTES)
   const { publisher, nodes } = await classroom(2, chunks)
   await (await fetcher(nodes[0]!, [publisher.peerId])).fetchAll(chunks)

@@ -17,7 +17,7 @@ export async function startPeer(
   name: string,
   flags = {},
   dataDir = tempDir(),
-  more: { webDir?: string } = {},
+  more: { webDir?: string; version?: string } = {},
 ): Promise<LocalPeer> {
   const common = {
     'node.name': name,

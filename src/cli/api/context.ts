@@ -78,6 +78,11 @@ export interface CommandContextInit {
    */
   acceptsStale?: boolean
   /**
+   * Whether the command also works with a node that is too old for other commands.
+   * @default false
+   */
+  acceptsOldNode?: boolean
+  /**
    * The remote node to connect to. If undefined, the command uses the node on the data directory.
    */
   remote?: RemoteNode | undefined
@@ -126,6 +131,7 @@ export class CommandContext {
   readonly #hints: HintContext
   readonly remote: RemoteNode | undefined
   readonly #acceptsStale: boolean
+  readonly #acceptsOldNode: boolean
   #saidStale = false
   #connection: Connection | undefined
   /** The API token that `#connection` uses. A local node gets a new token when it restarts. */
@@ -144,6 +150,7 @@ export class CommandContext {
     this.#hints = init.hints
     this.remote = init.remote
     this.#acceptsStale = init.acceptsStale ?? false
+    this.#acceptsOldNode = init.acceptsOldNode ?? false
     this.progress = new ProgressBar(init.err, {
       enabled: init.err.isTTY && init.settings.output.progress && !init.settings.output.json,
       colors: init.colors.err,
@@ -406,10 +413,11 @@ export class CommandContext {
     const tls = sharedKey
       ? trustedWithKey(sharedKey)
       : await trustedBy(url, ca, { signal: this.signal })
-    return await this.#connect({ url, token, tls }, false)
+    return await this.#connect({ url, token, tls, checksVersion: true }, false)
   }
 
-  async #connect({ url, token, tls }: ApiClientInit, offline: boolean): Promise<Connection> {
+  async #connect(init: ApiClientInit, offline: boolean): Promise<Connection> {
+    const { url, token, tls } = init
     if (this.remote === undefined && this.io.env.DPS_TOKEN) {
       const advice = offline ? '' : `; to use the token, add --node ${url}`
       this.noteAsIs(
@@ -417,7 +425,9 @@ export class CommandContext {
       )
     }
     this.#token = token
-    return this.#use(new ApiClient({ url, token, tls, onStale: this.#onStale(offline) }), offline)
+    const checksVersion = init.checksVersion && !this.#acceptsOldNode
+    const onStale = this.#onStale(offline)
+    return this.#use(new ApiClient({ url, token, tls, onStale, checksVersion }), offline)
   }
 
   /**
@@ -426,7 +436,7 @@ export class CommandContext {
    */
   async #connectAsDevice(): Promise<Connection> {
     const link = await this.deviceLink()
-    return this.#use(link.client({ onStale: this.#onStale(false) }), false)
+    return this.#use(link.client({ onStale: this.#onStale(false), checksVersion: true }), false)
   }
 
   #use(client: ApiClient, offline: boolean): Connection {

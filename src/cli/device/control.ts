@@ -1,7 +1,7 @@
 /** Client for the control API of the device process that runs on a data directory. */
 import type { IncomingMessage } from 'node:http'
 import { errorFromJson } from '../../api-protocol/index.js'
-import { type AbortOptions, DpsError } from '../../base/index.js'
+import { type AbortOptions, DpsError, oldProgramError } from '../../base/index.js'
 import type { RunningNode } from '../../client/index.js'
 
 const ANSWER_MS = 10_000
@@ -53,15 +53,7 @@ export async function* followDevice(
       call.on('timeout', () => call.destroy())
       call.on('error', reject).end()
     })
-    if (response.statusCode === 404) {
-      throw new DpsError(
-        'FAILED_PRECONDITION',
-        'the dps-node that is running on this device is too old for this command',
-        {
-          hint: 'stop it with: dps-node stop; then start the new version with: dps-node start --background',
-        },
-      )
-    }
+    if (response.statusCode === 404) throw oldProgramError("this device's background process")
     let rest = ''
     for await (const text of response.setEncoding('utf8')) {
       const lines = (rest + text).split('\n')

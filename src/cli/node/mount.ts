@@ -226,12 +226,13 @@ async function serve(context: CommandContext, options: Options): Promise<void> {
       err.line(`${new Date().toISOString()} no quorum: changes made since ${since} may be missing`)
     }
     const reads = given.isStrict ? {} : { onStale }
-    if (connectDevice !== undefined) return await connectDevice(reads)
+    if (connectDevice !== undefined) return await mounts.admitNode(await connectDevice(reads))
     const found = readApiFile(settings.dataDir)
     if (!found || !isAlive(found.pid)) return undefined
     // A mount outlives its node, which may be restarted with a different version.
     checkDataFormat(settings.dataDir)
-    return new ApiClient({ ...found, ...reads })
+    const client = new ApiClient({ url: found.url, token: found.token, ...reads })
+    return found.checksVersion ? await mounts.admitNode(client) : client
   }
   const isSuccessor = io.env[SUCCESSOR_VARIABLE] !== undefined
   const onFailure = (thrown: unknown) => {

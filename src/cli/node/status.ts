@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Spare, StatusResponse, StatusResponse_Past } from '../../api-protocol/index.js'
-import { DpsError, delay, isAlive } from '../../base/index.js'
+import { DpsError, delay, isAlive, refusalOfVersion } from '../../base/index.js'
 import { ApiClient, readApiFile } from '../../client/index.js'
 import { type CliCommand, type CommandContext, noNodeError } from '../api/context.js'
 import { trashUsageLine } from '../content/du.js'
@@ -55,6 +55,8 @@ export const status: CliCommand = async (context) => {
   if (context.isDevice) return await deviceStatus(context)
   const { client } = await context.node()
   const answer = await client.node.status({}, { signal: context.signal })
+  const refusal = refusalOfVersion(`the node ${answer.name || answer.peerId}`, answer.version)
+  if (refusal !== undefined) context.noteAsIs(`warning: ${refusal.message}`)
   if (context.json) context.value(statusJson(answer))
   else {
     statusScreen(context, answer)
@@ -335,7 +337,7 @@ export async function stopNode(context: CommandContext): Promise<boolean> {
   else {
     // Don't use the context's connection, which points to another machine if this one has just
     // become a device.
-    const client = new ApiClient(found)
+    const client = new ApiClient({ ...found, checksVersion: false })
     await client.node.stop({}, { signal }).finally(() => client.close())
   }
   const deadline = performance.now() + STOP_WAIT_MS

@@ -66,6 +66,8 @@ export interface CallConnectionInit {
  * backpressure.
  */
 export class CallConnection {
+  /** Set once a device that is too old has reported on this connection. Only its reports still run. */
+  refusal: DpsError | undefined
   readonly #socket: Socket
   readonly #from: string
   readonly #components: CallConnectionComponents
@@ -284,6 +286,7 @@ export class CallConnection {
       if (method === undefined) {
         throw new DpsError('UNIMPLEMENTED', `api: unknown method ${JSON.stringify(name)}`)
       }
+      if (this.refusal !== undefined && !name.endsWith('/ReportDevice')) throw this.refusal
       const { requestBytesMax } = method.size
       if (message.length > requestBytesMax) throw tooLarge(requestBytesMax)
       return method.serveUnary(message, call)

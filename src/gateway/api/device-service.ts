@@ -10,7 +10,14 @@ import {
   REPORT_BYTES_MAX,
   REPORT_MESSAGE_CHARS,
 } from '../../api-protocol/index.js'
-import { type Clock, DpsError, isOlderVersion, isVersion, systemClock } from '../../base/index.js'
+import {
+  type Clock,
+  DpsError,
+  isOlderVersion,
+  isVersion,
+  refusalOfVersion,
+  systemClock,
+} from '../../base/index.js'
 import {
   type AccessToken,
   checkDeviceName,
@@ -28,6 +35,7 @@ import { isLoopbackAddr } from '../devices/cluster-facts.js'
 import type { DeviceControl, QuestionControl, UserControl } from '../services.js'
 import { checkTokenLimit, lifetimeFor, type NodeAddresses } from './access-service.js'
 import type { ApiCall } from './api-call.js'
+import { CallConnection } from './call-connection.js'
 import { checkFolders, createFolders, type FolderMaker } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import { ownTokens, readOnlyPathsOf, suspendedPathsOf, withVisiblePaths } from './own-tokens.js'
@@ -167,9 +175,12 @@ export function deviceService(
       verb: 'read',
       paths: noPaths,
       size: { requestBytesMax: REPORT_BYTES_MAX },
-      run({ pairs, version }, { principal }) {
+      run({ pairs, version }, { principal, connection }) {
         const id = computerOf(principal, { people, devices })
         devices.reported(id, pairs.map(pairFromWire), isVersion(version) ? version : '')
+        // Only the connection of its sync is refused, so a mount there can still save its changes.
+        if (connection instanceof CallConnection)
+          connection.refusal = refusalOfVersion('this device', version)
         return {}
       },
     },

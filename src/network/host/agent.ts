@@ -15,6 +15,11 @@ export function agentOf(version: string, name: string | undefined): string {
   return name === undefined || name === '' ? agent : agent + NAME_TOKEN + encodeURIComponent(name)
 }
 
+/** Extracts the dps-node version from an agent string. Returns `undefined` for other programs. */
+export function versionOfAgent(agent = ''): string | undefined {
+  return /^dps-node\/(\S+)/.exec(agent)?.[1]
+}
+
 /**
  * Extracts the node name from an agent string and sanitizes it for display. Returns `undefined` if
  * there is no name.

@@ -36,6 +36,9 @@ export interface PeerFacts {
   listenAddrs?: Multiaddr[]
   /** The addresses to use when referring other peers to this one. See {@link referralAddrs}. */
   referral?: ReferralAddrs
+  /** Resolves when the peer has identified itself or has taken too long. Set if someone waits. */
+  identified?: Promise<void>
+  onIdentified?: () => void
 }
 
 /**

@@ -406,6 +406,7 @@ export class CopyKeeper implements Part {
     { order: bytes, ...request }: { cid: CID; by: string; order: Uint8Array; signal: AbortSignal },
     keep: (pin: Parameters<KeepCopy<T>>[0], signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
+    await this.#components.swarm?.host.refuseOldPeer(request.by, request)
     const order = decodeOrder(bytes)
     const store = (signal: AbortSignal) =>
       this.#holder.store(

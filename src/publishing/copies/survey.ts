@@ -48,7 +48,7 @@ const FINAL_CODES = ['PERMISSION_DENIED', 'FAILED_PRECONDITION']
 
 export interface SurveyComponents {
   store: Pick<ChunkStore, 'get' | 'quarantine'>
-  host: Pick<Host, 'peerId' | 'peers' | 'learn'>
+  host: Pick<Host, 'peerId' | 'peers' | 'learn' | 'refuseOldPeer'>
   discovery: Pick<Discovery, 'findProviders'>
   calls: Pick<CallClient, 'call'>
   reputation: Pick<Reputation, 'recordOf' | 'failed' | 'trusted'>
@@ -227,9 +227,12 @@ export class CopySurvey {
     peerId: string,
     challenge: Challenge,
   ): Promise<Pick<PeerFinding, 'state'> & Partial<SurveyedPeer>> {
-    const { store, reputation } = this.#components
+    const { store, host, reputation } = this.#components
     const checkedMs = performance.now()
-    const answer = await this.#call(peerId, challenge)
+    // The version is known only once the call has connected. The refusal replaces any outcome.
+    const answer = await this.#call(peerId, challenge).finally(() =>
+      host.refuseOldPeer(peerId, { signal: this.#signal }),
+    )
     const { state, proofs, freeBytes = 0, witnessed = [] } = answer
     if (state !== 'holds' && !reputation.trusted(peerId))
       throw new DpsError('DATA_LOSS', 'the peer has recently sent corrupt data')

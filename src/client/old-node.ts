@@ -1,0 +1,18 @@
+/** Refuses a node that is too old for this client. */
+import type { ApiCallOptions, NodeServiceClient } from '../api-protocol/index.js'
+import { refusalOfVersion } from '../base/index.js'
+
+/**
+ * Asks a node for its version. An old node would ignore the fields that it doesn't know, and might
+ * then grant too much access or store something other than what was asked.
+ *
+ * @throws FAILED_PRECONDITION (PROGRAM_TOO_OLD), or the error of the call
+ */
+export async function refuseOldNode(
+  { node }: { node: Pick<NodeServiceClient, 'id'> },
+  options: ApiCallOptions,
+): Promise<void> {
+  const { name, peerId, version } = await node.id({}, options)
+  const refusal = refusalOfVersion(`the node ${name || peerId}`, version)
+  if (refusal !== undefined) throw refusal
+}
