@@ -43,7 +43,7 @@ test('exchange: every message round-trips', () => {
       expect(codec.decodeReplicateReply(codec.encodeReplicateReply(reply))).toEqual(reply)
       const from = { peerId: '12D3KooWabc', addrs: ['/ip4/127.0.0.1/tcp/1', '/dns4/a/tcp/2'] }
       const cid = cidOf(what, name)
-      const replicate = codec.decodeReplicateRequest(codec.encodeReplicateRequest(cid, from))
+      const replicate = codec.decodeReplicateRequest(codec.encodeReplicateRequest(cid, from, name))
       expect([replicate.cid.toString(), replicate.from]).toEqual([cid.toString(), from])
     }),
   )
@@ -63,10 +63,14 @@ test.each<[string, (bytes: Uint8Array) => unknown]>([
   const valid = [
     codec.encodeHasRequest([new Uint8Array(32)]),
     codec.encodeStoreRequest('c/7', [{ digest: new Uint8Array(32), kind: 'chunk', sizeBytes: 5 }]),
-    codec.encodeReplicateRequest(cidOf('chunk', new Uint8Array(32)), {
-      peerId: 'abc',
-      addrs: ['/ip4/1.2.3.4/tcp/1'],
-    }),
+    codec.encodeReplicateRequest(
+      cidOf('chunk', new Uint8Array(32)),
+      {
+        peerId: 'abc',
+        addrs: ['/ip4/1.2.3.4/tcp/1'],
+      },
+      new Uint8Array(8),
+    ),
   ]
   // Random bytes, and messages with one changed byte.
   const damaged = fc
@@ -104,7 +108,7 @@ test('exchange: messages that exceed their limits are rejected', () => {
     { peerId: '../etc', addrs: [] },
     { peerId: 'abc', addrs: ['http://example.org'] },
   ]) {
-    const bytes = codec.encodeReplicateRequest(cid, from)
+    const bytes = codec.encodeReplicateRequest(cid, from, new Uint8Array(8))
     expect(() => codec.decodeReplicateRequest(bytes)).toThrow(DpsError)
   }
 })

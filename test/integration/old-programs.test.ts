@@ -1,4 +1,4 @@
-// @module-tag slow
+// @module-tag full
 /** Programs that are too old are refused. Their stand-ins are this program with an old version. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -70,7 +70,7 @@ export class KeeperSwarm {
     await integrity.start()
     const allow = new Set(allowed.map(({ peerId }) => peerId))
     const sign = (bytes: Uint8Array) => privateKey.sign(bytes)
-    const replicate: ChunkClient['replicate'] = (to, cid, _, { order, signal } = {}) => {
+    const replicate: ChunkClient['replicate'] = (to, cid, _, { order, signal }) => {
       const other = this.#keepers.get(to)!
       return other.keeper.store({ cid, by: peerId, order, signal: signal! }, (pin) =>
         other.files.keepFrom(peerId, cid, pin),
