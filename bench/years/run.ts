@@ -1,6 +1,7 @@
 /**
  * Three years in an hour: three nodes with a vault, and two computers that sync a folder, under a
- * fast clock. Files change each day, and their amount stays the same. See docs/internals/growth.md.
+ * fast clock. Files change each day, and their amount stays the same. See
+ * docs/internals/modules.md#what-grows-with-time.
  */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
  * Lets the disks of an idle node spin down. Periodic background work that needs a disk is aligned
- * so that it all runs together, a few times a day. See docs/internals/memory.md#idle-nodes.
+ * so that it all runs together, a few times a day. See docs/internals/modules.md#idle-nodes.
  */
 import { HOUR_MS, type MonotonicClock } from './clock.js'
 

@@ -8,7 +8,7 @@
  *
  * Non-goals: detecting or repairing anything. This module does no I/O.
  *
- * See docs/internals/health.md.
+ * See docs/internals/healing.md#how-health-is-computed.
  */
 export { currentProblems, describe } from './current.js'
 export {

@@ -20,7 +20,7 @@
  * To preserve the evidence, each unverified table has a hard link, which is removed only after the
  * table has been verified.
  *
- * See docs/internals/healing.md#metadata-tables and 0160-recovery-from-corruption.md.
+ * See docs/internals/healing.md#how-corruption-is-detected and 0160-recovery-from-corruption.md.
  */
 import { link, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -6,7 +6,7 @@
  * Non-goals: a separate redundancy mechanism. Replication, erasure coding, healing and voting are
  * all done by the cluster.
  *
- * See docs/internals/machines.md.
+ * See docs/internals/healing.md#protected-disks.
  */
 export type { CapacityChange } from './capacity.js'
 export { machineOfFolder, memberDirOf, missingDisk, watchOwnDisk } from './disk-folder.js'

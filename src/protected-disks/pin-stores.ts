@@ -5,7 +5,7 @@
  * it to its chunk store like any added disk. A pin therefore has one copy, and no redundancy. The
  * stores are created when they are first needed, so a host without pins never writes to these disks.
  *
- * See docs/internals/machines.md#pins.
+ * See docs/internals/healing.md#pins.
  */
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'

@@ -13,7 +13,7 @@
  * 4. A command has one caller and one number for `undo`, so a bundle needs one for each caller and
  *    change. Commands that are proposed together share a flush of the log.
  *
- * See docs/internals/writing-and-reading.md#the-intake-for-small-files.
+ * See docs/internals/store.md#the-intake-for-small-files.
  */
 import { setMaxListeners } from 'node:events'
 import { type AbortOptions, DpsError, memoryFor, raceSignal, toDpsError } from '../base/index.js'

@@ -1,7 +1,7 @@
 // @module-tag full
 /**
  * Counts what a small put and a small get cost in a cluster of three.
- * docs/internals/writing-and-reading.md has the same numbers.
+ * docs/internals/store.md summarises them.
  */
 
 import { randomBytes, subtle } from 'node:crypto'

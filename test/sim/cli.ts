@@ -2,7 +2,7 @@
  * `npm run sim -- --seeds N [--seed S] [--log] [--trace FILE] [--workers W] [--off CHECK,…]`
  *
  * Runs N seeds, starting at S. Prints the seeds that failed, and the number of seeds per second.
- * See docs/internals/simulator.md.
+ * See docs/internals/hacking.md#the-simulators.
  */
 import { parseArgs } from 'node:util'
 import { bundleFilesWorker, bundleSyncWorker, bundleVaultsWorker, bundleWorker } from './bundle.js'

@@ -1,7 +1,7 @@
 // @module-tag slow
 /**
  * A few seeds of each simulator. The full tests run others, and `npm run sim` runs thousands:
- * docs/internals/simulator.md.
+ * docs/internals/hacking.md#the-simulators.
  */
 import { expect, test } from 'vitest'
 import { bundleFilesWorker, bundleSyncWorker, bundleVaultsWorker, bundleWorker } from './bundle.js'

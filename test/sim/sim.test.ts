@@ -1,7 +1,7 @@
 // @module-tag full
 /**
  * Simulates whole clusters with random faults. `npm run sim` runs more seeds. See
- * docs/internals/simulator.md.
+ * docs/internals/hacking.md#the-simulators.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,6 +1,6 @@
 /**
  * Keeps programs that commit all the time, such as databases, from filling the drive with versions
- * and the trash with journals. See docs/internals/history.md#thinning.
+ * and the trash with journals. See docs/internals/namespace.md#thinning.
  *
  * Every decision rests on commits that this node made itself, never on a client's claim. What it
  * knows is kept only in memory, so after a restart the remaining versions simply expire.

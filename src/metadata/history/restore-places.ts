@@ -1,6 +1,7 @@
 /**
  * Decides which folder a restore writes into. Restores from the history, from the trash, of earlier
- * versions and by `undo` all follow this rule, which `docs/internals/history.md` explains.
+ * versions and by `undo` all follow this rule, which
+ * docs/internals/namespace.md#where-a-restore-goes explains.
  *
  * A restore goes by name unless that leads into a *shared namesake*: a different folder than the
  * original one, which other people can read. It then takes a *detour* to the original folder or,

@@ -1,7 +1,7 @@
 /**
  * A Noise encrypter that frees the buffers of large transfers immediately. Every byte passes
  * through a new buffer both before and after the cipher, and V8 would otherwise start a full
- * garbage collection for every 30 MiB of such buffers. See docs/internals/memory.md#handing-buffers-over.
+ * garbage collection for every 30 MiB of such buffers. See docs/internals/modules.md#buffers.
  */
 import type { Socket } from 'node:net'
 import { noise } from '@chainsafe/libp2p-noise'

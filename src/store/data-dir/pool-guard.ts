@@ -13,7 +13,7 @@
  *   has no record.
  *
  * On a local file system, nothing is recorded or rejected, so automatic repair needs no user
- * intervention there. See docs/internals/corner-cases.md#pools-below-data-directories-and-disks.
+ * intervention there. See docs/how-to/disks.md#file-systems.
  */
 import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rm } from 'node:fs/promises'

@@ -22,7 +22,7 @@
  * The list also has the pin stores on the machine's protected disks. They are opened, checked and
  * retired like disks, but hold nothing that the cluster counts on, so their state is kept out of
  * what the node reports about itself. Each runs in a process of its own. See
- * docs/internals/machines.md#pins.
+ * docs/internals/healing.md#pins.
  */
 
 import { isAbsolute, relative, resolve, sep } from 'node:path'

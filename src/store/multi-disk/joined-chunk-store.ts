@@ -18,7 +18,7 @@
  *
  * A machine with protected disks also has a pin store on each of them. Those share their physical
  * disks with other members, so only {@link JoinedChunkStore.pins} writes there, and
- * {@link JoinedChunkStore.copies} doesn't count them. See docs/internals/machines.md#pins.
+ * {@link JoinedChunkStore.copies} doesn't count them. See docs/internals/healing.md#pins.
  *
  * With a single disk, most calls are passed straight through.
  */

@@ -1,6 +1,6 @@
 /**
  * The IPC messages between a host and the process of a pin store. Both run the same program, and the
- * channel keeps their order. See docs/internals/machines.md#the-process-of-a-pin-store.
+ * channel keeps their order. See docs/internals/healing.md#the-process-of-a-pin-store.
  */
 import { DiskFullError, DpsError, toDpsError } from '../../base/index.js'
 import type { Digest } from '../../content/index.js'

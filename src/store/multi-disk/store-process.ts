@@ -1,7 +1,7 @@
 /**
  * The host's end of a pin store's process. If the process exits or its disk hangs, it is killed and
  * all calls fail with UNAVAILABLE. It is never restarted: the store is opened again in a new one.
- * See docs/internals/machines.md#the-process-of-a-pin-store.
+ * See docs/internals/healing.md#the-process-of-a-pin-store.
  */
 import type { ChildProcess } from 'node:child_process'
 import { setMaxListeners } from 'node:events'

@@ -1,6 +1,6 @@
 /**
  * A write-ahead journal for writes that are too large for one LevelDB batch, because LevelDB holds
- * several copies of a batch in memory. See docs/internals/sync.md#memory.
+ * several copies of a batch in memory. See docs/internals/clients.md#memory-of-sync.
  */
 import { createHash } from 'node:crypto'
 import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,7 @@
 /**
  * Decides which removals and replacements ("losses") must wait for the user's confirmation. This
  * protects against an `rm -r` in the wrong folder, ransomware, and a disk that has dropped out of a
- * pool. See docs/internals/sync.md#how-sync-asks.
+ * pool. See docs/internals/clients.md#how-sync-asks.
  *
  * The engine plans twice. The guard reviews the losses of the first plan and marks those that need
  * confirmation, and the second plan leaves the marked files alone. All other changes therefore keep

@@ -1,6 +1,6 @@
 /**
  * Handles a pair whose local folder, database or cluster was restored from a backup. See
- * docs/internals/sync.md#rollbacks.
+ * docs/internals/clients.md#rollbacks.
  */
 import { MINUTE_MS } from '../../base/index.js'
 import {

@@ -1,7 +1,7 @@
 /**
  * Limits the size of a pair's local trash. Files are kept for 30 days, and a file is deleted sooner
  * only if the drive is known to have received its content. See
- * docs/internals/growth.md#the-local-trash.
+ * docs/internals/modules.md#the-local-trash.
  */
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname, join, posix } from 'node:path'

@@ -1,4 +1,4 @@
-/** What must be true when the devices have come to rest. See docs/internals/simulator.md. */
+/** What must be true when the devices have come to rest. See docs/internals/hacking.md#the-simulators. */
 import type { MemoryCluster } from './cluster.js'
 import type { Device } from './device.js'
 import { isAtOrBelow } from './paths.js'

@@ -1,6 +1,7 @@
 /**
  * One run: three devices and a web user change a folder while it is synced, with crashes and other
- * faults. Then the faults end, and everything must come together. See docs/internals/simulator.md.
+ * faults. Then the faults end, and everything must come together. See
+ * docs/internals/hacking.md#the-simulators.
  */
 import { createHash } from 'node:crypto'
 import {
