@@ -338,7 +338,7 @@ const NO_WAY: ReadonlySet<string> = new Set([
   'EAI_AGAIN',
 ])
 
-const ID_METHOD = 'dps.api.v1.NodeService/Id'
+const ID_PATH = 'dps.api.v1.NodeService/Id'
 const IPFS_PREFIX = /^(?:\/ipfs\/|ipfs:\/\/)/
 
 /**
@@ -472,7 +472,7 @@ export class ApiClient {
         ? (message: ApiMessage, options?: ApiCallOptions) =>
             awaitable(this.#stream(method, message, options), name)
         : (message: ApiMessage, options?: ApiCallOptions) =>
-            this.#mustCheckVersion && method.path !== ID_METHOD
+            this.#mustCheckVersion && method.path !== ID_PATH
               ? this.#checkVersion(options).then(() => this.#unary.call(method, message, options))
               : this.#unary.call(method, message, options)
     }
@@ -908,7 +908,7 @@ export class ApiClient {
 
   async #request(options: RequestOptions): Promise<ClientRequest> {
     const closings = this.#closings
-    if (this.#mustCheckVersion && !options.path?.endsWith(ID_METHOD))
+    if (this.#mustCheckVersion && !options.path?.endsWith(ID_PATH))
       await this.#checkVersion({ signal: options.signal })
     // Load the HTTP module lazily, because most commands make no HTTP requests.
     const { Agent, request } = await (this.#tls ? import('node:https') : import('node:http'))
