@@ -1,6 +1,7 @@
-import { writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { needsClone } from '../../src/base/index.js'
 import { calledAs, needsFolder } from '../../src/cli/output/called-as.js'
 import { withoutDuplicateSignals } from '../../src/cli/output/io.js'
 import { tempDir } from './support.js'
@@ -36,6 +37,25 @@ test('called as: a service uses the installed command, or falls back to the full
   expect(calledAs({ script, cwd: '/', env: { PATH } })).toBe(`node ${script}`)
   await writeFile(join(PATH, 'dps-node'), '')
   expect(calledAs({ script, cwd: '/', env: { PATH } })).toBe('dps-node')
+})
+
+test.each([
+  ['git+https://example.org/dps-node.git', 'npx git+https://example.org/dps-node.git'],
+  ['git+https://ann:secret@example.org/dps-node.git', 'npx git+https://example.org/dps-node.git'],
+  ['git+ssh://git@example.org/dps-node.git#v1', "npx 'git+ssh://git@example.org/dps-node.git#v1'"],
+  ['file:/opt/dps-node-0.5.0.tgz', 'npx file:/opt/dps-node-0.5.0.tgz'],
+  ['file:../../clone', 'npx dps-node'],
+  ['^0.5.0', 'npx dps-node'],
+])('called as: hints repeat the package that npx has installed: %s', async (source, expected) => {
+  const cache = join(await tempDir(), '_npx', '1')
+  await mkdir(cache, { recursive: true })
+  const manifest = JSON.stringify({ dependencies: { 'dps-node': source } })
+  await writeFile(join(cache, 'package.json'), manifest)
+  const script = join(cache, 'node_modules', '.bin', 'dps-node')
+  const program = calledAs({ script, cwd: '/', env: { npm_lifecycle_script: 'dps-node' } })
+  expect(program).toBe(expected)
+  expect(needsFolder(program)).toBe(expected === 'npx dps-node')
+  expect(needsClone({ program, nodeFlag: '' })).toBe(expected === 'npx dps-node')
 })
 
 test('called as: the executable is shown as it was typed, and never prefixed with `node`', () => {

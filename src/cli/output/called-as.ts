@@ -1,5 +1,5 @@
 /** Determines how the user invoked this program, so that hints can use the same command. */
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { shellWord } from '../../base/index.js'
 
@@ -21,7 +21,7 @@ const INSTALLED = /[\\/]node_modules[\\/]dps-node[\\/]bin[\\/]dps-node\.cjs$/
 export function calledAs({ script, typed, cwd, env }: Launch): string {
   if (env.DPS_COMMAND) return env.DPS_COMMAND
   // npm adds the program to the PATH only for this process, so the user needs `npx`.
-  if (isStartedByNpm(env)) return 'npx dps-node'
+  if (isStartedByNpm(env)) return `npx ${npxPackage(script)}`
   const folders = (env.PATH ?? '').split(path.delimiter).filter((folder) => folder !== '')
   if (folders.some((folder) => path.resolve(cwd, folder) === path.dirname(script))) {
     return pathWord(path.basename(script))
@@ -42,6 +42,23 @@ export function calledAs({ script, typed, cwd, env }: Launch): string {
 }
 
 /**
+ * Returns what the user passed to `npx`. If that was a git URL or a tarball, the name would not do,
+ * because `npx` would download and run whichever package has it in the registry.
+ */
+function npxPackage(script: string): string {
+  const [cache] = /^.*[\\/]_npx[\\/][^\\/]+/.exec(script) ?? []
+  const manifest = cache === undefined ? undefined : path.join(cache, 'package.json')
+  if (manifest === undefined || !existsSync(manifest)) return 'dps-node'
+  const source: string = JSON.parse(readFileSync(manifest, 'utf8')).dependencies?.['dps-node'] ?? ''
+  if (source.startsWith('file:')) {
+    const file = path.resolve(manifest, '..', source.slice('file:'.length))
+    return /\.(tgz|tar\.gz)$/.test(file) ? pathWord(`file:${file}`) : 'dps-node'
+  }
+  // Hints reach logs and other people, so they leave out a token or password in the URL.
+  return source.includes(':') ? pathWord(source.replace(/(?<=https?:\/\/)[^/]*@/, '')) : 'dps-node'
+}
+
+/**
  * Checks whether npm started this program directly, as with `npx dps-node` or `npm start`. Other
  * npm scripts that run this program don't count.
  */
@@ -56,7 +73,7 @@ export function isStartedByNpm(env: Launch['env']): boolean {
  */
 export function needsFolder(program: string): boolean {
   return (
-    program.startsWith('npx ') || /^["']?[\w.-][\w. -]*[/\\]/.test(program.replace(/^node /, ''))
+    program === 'npx dps-node' || /^["']?[\w.-][\w. -]*[/\\]/.test(program.replace(/^node /, ''))
   )
 }
 
