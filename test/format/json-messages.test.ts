@@ -1,59 +1,17 @@
-/**
- * The messages between members that are JSON and have no proto, as release 0.2 sends them. Only
- * optional fields may be added. `npm run types` checks this file.
- */
-import { expectTypeOf, test } from 'vitest'
-import type { SnapshotList } from '../../src/vault/member/repositories.js'
-import type { VaultActivity, VaultReport, VaultTaskRequest } from '../../src/vault/tasks/report.js'
-
-type Task = 'backup' | 'recall' | 'lock' | 'cool' | 'prune' | 'check'
-
-interface Released {
-  request: {
-    name: string
-    task: Task
-    all?: boolean
-    force?: boolean
-    abandoned?: boolean
-    confirmation?: string
-  }
-  activity: { task: Task; doneBytes: number; notice: string }
-  report: {
-    snapshotId?: string
-    isComplete?: boolean
-    storedBytes?: number
-    files: number
-    uploadedBytes: number
-    freedBytes: number
-    droppedSnapshots: number
-    packs: number
-    checkedPacks: number
-    lockedUntilMs: number
-    losses?: string[]
-    confirmation?: string
-    heldFiles?: number
-    findings: string[]
-    problemCount: number
-    problems: { path: string; reason: string }[]
-  }
-  snapshots: {
-    snapshots: { id: string; timeMs: number; paths: string[]; missing: number }[]
-    damaged: number
-  }
-}
-
-interface Current {
-  request: VaultTaskRequest
-  activity: VaultActivity
-  report: VaultReport
-  snapshots: SnapshotList
-}
-
-/** Without this, an optional field could be renamed. */
-type WithAllFields<T> = { [Message in keyof T]: Required<T[Message]> }
+// @module-tag slow
+import { spawnSync } from 'node:child_process'
+import { expect, test } from 'vitest'
+import { ROOT } from '../support/processes.js'
 
 test('format: this build and the released one understand each other’s vault calls', () => {
-  expectTypeOf<Released>().toExtend<Current>()
-  expectTypeOf<Current>().toExtend<Released>()
-  expectTypeOf<WithAllFields<Current>>().toExtend<WithAllFields<Released>>()
+  const { status, stdout } = spawnSync(
+    process.execPath,
+    [
+      ...['node_modules/typescript-native/bin/tsc', '--ignoreConfig', '--noEmit', '--strict'],
+      ...['--skipLibCheck', '--module', 'nodenext', '--types', 'node'],
+      ...['--lib', 'es2023,esnext.disposable', 'test/format/json-messages.ts'],
+    ],
+    { cwd: ROOT, encoding: 'utf8' },
+  )
+  expect({ status, stdout }).toEqual({ status: 0, stdout: '' })
 })
