@@ -5,7 +5,7 @@ FROM node:22-slim AS package
 WORKDIR /src
 COPY . .
 RUN npm ci --no-audit --no-fund
-RUN npm run package -- /package --no-executable
+RUN mkdir /package && npm pack --pack-destination /package
 
 FROM node:22-slim
 RUN --mount=type=bind,from=package,source=/package,target=/package \

@@ -16,7 +16,7 @@ x-node: &node
 
 x-s3: &s3
   DPS_S3_LISTEN: 0.0.0.0:9000
-  # Other containers need no TLS. If you publish this port, see ../docs/how-to/minio.md first.
+  # Other containers need no TLS. If you publish this port, see ../docs/how-to/s3.md#move-from-minio first.
   DPS_S3_PLAIN_HTTP_FROM: private
   DPS_S3_ACCESS_KEY: ${S3_ACCESS_KEY:-}
   DPS_S3_SECRET_KEY: ${S3_SECRET_KEY:-}

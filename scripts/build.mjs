@@ -4,6 +4,7 @@
  *
  *   node scripts/build.mjs            the whole of it, into an empty dist/
  *   node scripts/build.mjs --if-stale only the code, and only if a source changed since the last build
+ *   … --if-stale --whole              the whole of it, unless that is current. npm runs this to install or pack
  *   node scripts/build.mjs --out DIR  the code alone, elsewhere (the test of determinism)
  *
  * With `DPS_BUILD_HEIC=off` in the environment, the build has no decoder for HEIC.
@@ -35,7 +36,10 @@ const args = process.argv.slice(2)
 const ifStale = args.includes('--if-stale')
 const outFlag = args.indexOf('--out')
 const OUT = outFlag === -1 ? join(ROOT, 'dist') : resolve(args[outFlag + 1])
+const isWhole = outFlag === -1 && (!ifStale || args.includes('--whole'))
 const STAMP = join(OUT, '.stamp')
+/** Ends the stamp of a build that has the declarations and the man page too. */
+const WHOLE = ' whole'
 
 /**
  * The commit of the sources, with `-dirty` if they have changes. Undefined without git, or without
@@ -71,7 +75,8 @@ function sourceHash() {
   walk(join(ROOT, 'src'))
   walk(join(ROOT, 'patches'))
   const others = ['package.json', 'package-lock.json', 'tsconfig.json']
-  const scripts = ['build', 'bundle', 'bundled', 'decoders'].map((name) => `scripts/${name}.mjs`)
+  const steps = ['build', 'bundle', 'bundled', 'decoders', 'declarations', 'help-texts', 'man-page']
+  const scripts = steps.map((name) => `scripts/${name}.mjs`)
   for (const name of [...others, ...scripts]) add(join(ROOT, name))
   return hash.digest('hex')
 }
@@ -99,8 +104,11 @@ if (webInputs === undefined) {
   process.stderr.write('the web app is left out: its packages are missing (run: npm ci)\n')
 }
 const hash = `${sourceHash()} ${COMMIT} ${hasHeic()} ${webInputs?.join()}`
-if (ifStale && existsSync(STAMP) && readFileSync(STAMP, 'utf8') === hash) process.exit(0)
-if (!ifStale) removeOldBuild()
+const stamp = isWhole ? hash + WHOLE : hash
+if (ifStale && existsSync(STAMP) && [stamp, hash + WHOLE].includes(readFileSync(STAMP, 'utf8'))) {
+  process.exit(0)
+}
+if (isWhole || !ifStale) removeOldBuild()
 const { bundle } = await import('./bundle.mjs')
 const { files, inputs } = await bundle({ root: ROOT, out: OUT, commit: COMMIT }).catch((error) => {
   process.stderr.write(`${error.message}\n`)
@@ -117,16 +125,13 @@ const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 writeAtomically(join(OUT, 'THIRD-PARTY-LICENSES'), licenceTexts(packages))
 const separate = shipped.packages.filter(({ name }) => !packages.some((one) => one.name === name))
 writeAtomically(join(OUT, 'sbom.cdx.json'), billOfMaterials([...packages, ...separate], manifest))
-if (!ifStale && outFlag === -1) {
+if (isWhole) {
   const { writeDeclarations } = await import('./declarations.mjs')
-  await writeDeclarations({
-    input: join(ROOT, 'src/index.ts'),
-    output: join(OUT, 'index.d.ts'),
-  })
+  await writeDeclarations({ root: ROOT, output: join(OUT, 'index.d.ts') })
   const { manPage } = await import('./man-page.mjs')
   writeAtomically(join(OUT, 'dps-node.1'), await manPage(ROOT))
 }
-writeAtomically(STAMP, hash)
+writeAtomically(STAMP, stamp)
 const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
 process.stderr.write(
   `built ${relative(ROOT, OUT) || OUT} in ${seconds} s (${packages.length} packages bundled)\n`,

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 
 /**
  * Packages that the bundle loads at run time: they find their compiled code beside their own files,
- * or replace such code where it doesn't load. They are the `dependencies` of the published package.
+ * or replace such code where it doesn't load. They must be among the `dependencies`.
  */
 export const EXTERNAL = ['@napi-rs/xattr', '@node-rs/crc32', 'classic-level', 'crc-32']
 

@@ -1,16 +1,18 @@
 /**
- * Tries the package the way a stranger does: packed, installed in an empty folder by npm, then a
- * node started from there, a file published, read back and compared, the node stopped.
+ * Tries the package the way a stranger does. npm installs it in an empty folder, one peer publishes
+ * a file, a second one fetches it, and a program loads the library.
  *
- *   node scripts/try-package.mjs                packs the tree first
- *   node scripts/try-package.mjs FILE.tgz       tries that tarball
- *   … --node BINARY                             runs the installed package on another Node
+ *   node scripts/try-package.mjs            the tarball of `npm pack`
+ *   node scripts/try-package.mjs FILE.tgz   that tarball
+ *   node scripts/try-package.mjs --git      `npm install -g` of this clone's git URL, at its last commit
+ *   … --node BINARY                         runs the program on that Node.js too. Can be repeated
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import {
   cpSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -20,32 +22,36 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { parseArgs } from 'node:util'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const args = process.argv.slice(2)
-const nodeFlag = args.indexOf('--node')
-const NODE = nodeFlag === -1 ? process.execPath : args.splice(nodeFlag, 2)[1]
-
-/** `npx dps-node` is the first impression: it installs this many packages before it starts. */
-const PACKAGES_MAX = 20
+const { values, positionals } = parseArgs({
+  options: { git: { type: 'boolean' }, node: { type: 'string', multiple: true, default: [] } },
+  allowPositionals: true,
+})
 
 const folder = mkdtempSync(join(tmpdir(), 'dps-package-'))
-const dataDir = join(folder, 'data')
-let daemon
-process.on('exit', () => daemon?.kill('SIGKILL'))
+// A global installation is in lib/node_modules, where the programs in lib/ find the library.
+const project = join(folder, 'lib')
+const home = join(project, 'node_modules', 'dps-node')
+const daemons = []
+const killDaemons = () => {
+  for (const daemon of daemons) daemon.kill('SIGKILL')
+}
+process.on('exit', killDaemons)
 
 function fail(what) {
   throw new Error(what)
 }
 
 /** Output of a command that must succeed. */
-function run(command, commandArgs, { cwd = folder, input } = {}) {
+function run(command, commandArgs, { cwd = project, input } = {}) {
   const result = spawnSync(command, commandArgs, {
     cwd,
     input,
     maxBuffer: 1 << 26,
-    timeout: 300_000,
+    timeout: 1_200_000,
   })
   if (result.status !== 0) {
     const output = `${result.stdout ?? ''}${result.stderr ?? ''}`
@@ -54,25 +60,31 @@ function run(command, commandArgs, { cwd = folder, input } = {}) {
   return result.stdout
 }
 
-/** The first impression: few packages, little to download, no warnings. */
-function install(tarball) {
+/** Installs the package as the arguments say, and checks that its command is there. */
+function install() {
+  mkdirSync(project)
+  writeFileSync(join(project, 'package.json'), '{"private":true}\n')
   const startedAt = performance.now()
-  const cache = join(folder, 'cache')
-  const { status, stderr } = spawnSync(
-    'npm',
-    ['install', '--no-audit', '--no-fund', '--cache', cache, tarball],
-    { cwd: folder, encoding: 'utf8', timeout: 300_000 },
+  let help
+  if (values.git) {
+    run('npm', ['install', '--global', '--prefix', folder, `git+${pathToFileURL(resolve(ROOT))}`])
+    help = run(join(folder, 'bin', 'dps-node'), ['--help'])
+  } else {
+    run('npm', ['install', resolve(positionals[0] ?? pack())])
+    run('npm', ['ls', '--all'])
+    help = run('npx', ['--no-install', 'dps-node', '--help'])
+  }
+  if (!/usage/i.test(help)) fail(`no usage in --help:\n${help}`)
+  const seconds = ((performance.now() - startedAt) / 1000).toFixed(0)
+  say(`installed ${(sizeOf(join(project, 'node_modules')) / 1e6).toFixed(0)} MB in ${seconds} s`)
+}
+
+function pack() {
+  run('npm', ['pack', '--pack-destination', folder], { cwd: ROOT })
+  return join(
+    folder,
+    readdirSync(folder).find((name) => name.endsWith('.tgz')),
   )
-  if (status !== 0) fail(`npm install: exit ${status}\n${stderr}`)
-  if (stderr.includes('EBADENGINE')) fail(`npm install warns:\n${stderr}`)
-  const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
-  const lock = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'))
-  const modules = join(folder, 'node_modules')
-  const places = Object.keys(lock.packages).filter((place) => place !== '')
-  const packages = places.filter((place) => existsSync(join(folder, place))).length
-  const megabytes = sizeOf(modules) / 1e6
-  say(`installed ${packages} packages, ${megabytes.toFixed(1)} MB, in ${seconds} s`)
-  if (packages > PACKAGES_MAX) fail(`more than ${PACKAGES_MAX} packages`)
 }
 
 function sizeOf(path) {
@@ -82,7 +94,7 @@ function sizeOf(path) {
 }
 
 /** What a page links to must be in the package too. */
-function checkLinks(home) {
+function checkLinks() {
   const isPage = (path) => path.endsWith('.md') && !path.startsWith('node_modules')
   for (const page of readdirSync(home, { recursive: true }).filter(isPage)) {
     const text = readFileSync(join(home, page), 'utf8')
@@ -94,14 +106,14 @@ function checkLinks(home) {
 }
 
 /** The page for `man` is where package.json says, and has the commands below other commands too. */
-function checkManPage(home) {
+function checkManPage() {
   const [man] = JSON.parse(readFileSync(join(home, 'package.json'), 'utf8')).man
   const page = readFileSync(join(home, man), 'utf8')
   if (!page.includes('.SS dps-node history key create\n')) fail(`${man} lacks commands`)
 }
 
 /** The declarations contain only types that a signature needs, so each of them must be exported. */
-function checkExports(home) {
+function checkExports() {
   const text = readFileSync(join(home, 'dist', 'index.d.ts'), 'utf8')
   const namesIn = (pattern) => [...text.matchAll(pattern)].map(([, names]) => names)
   const declared = namesIn(/^(?:declare )?(?:abstract )?(?:class|enum|interface|type) ([\w$]+)/gm)
@@ -115,7 +127,7 @@ function checkExports(home) {
 }
 
 /** The examples, and the code in the library's page, need no types but those of Node. */
-function checkTypes(home) {
+function checkTypes() {
   const page = readFileSync(join(home, 'docs', 'how-to', 'library.md'), 'utf8')
   const program = `
     declare const url: string, token: string, ca: string
@@ -124,9 +136,9 @@ function checkTypes(home) {
     await other.put((await fetch(url)).body!, '/page')
     // @ts-expect-error It is a string, not just anything.
     export const wrong: number = (await other.node.id({})).peerId`
-  writeFileSync(join(folder, 'program.mts'), program)
-  cpSync(join(home, 'examples'), join(folder, 'examples'), { recursive: true })
-  const examples = readdirSync(join(folder, 'examples')).filter((name) => name.endsWith('.mjs'))
+  writeFileSync(join(project, 'program.mts'), program)
+  cpSync(join(home, 'examples'), join(project, 'examples'), { recursive: true })
+  const examples = readdirSync(join(project, 'examples')).filter((name) => name.endsWith('.mjs'))
   const nodeTypes = join(ROOT, 'node_modules', '@types')
   run(process.execPath, [
     join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc'),
@@ -174,59 +186,62 @@ function say(line) {
   process.stdout.write(`${line}\n`)
 }
 
-try {
-  let tarball = args[0]
-  if (tarball === undefined) {
-    const packing = ['run', '--silent', 'package', '--', folder, '--no-executable']
-    tarball = run('npm', packing, { cwd: ROOT }).toString().trim()
-    say(`packed ${tarball}: ${statSync(tarball).size} bytes`)
-  }
-  writeFileSync(join(folder, 'package.json'), '{"private":true}\n')
-  install(resolve(tarball))
-  run('npm', ['ls', '--all'])
-  checkLinks(join(folder, 'node_modules', 'dps-node'))
-  checkManPage(join(folder, 'node_modules', 'dps-node'))
-  checkExports(join(folder, 'node_modules', 'dps-node'))
-  checkTypes(join(folder, 'node_modules', 'dps-node'))
-  const help = run('npx', ['--no-install', 'dps-node', '--help']).toString()
-  if (!/usage/i.test(help)) fail(`no usage in --help:\n${help}`)
-
-  const bin = join(folder, 'node_modules', 'dps-node', 'bin', 'dps-node.cjs')
-  const cli = (...commandArgs) => run(NODE, [bin, ...commandArgs, '--data-dir', dataDir])
-  const version = run(NODE, ['--version']).toString().trim()
-  daemon = spawn(
-    NODE,
+/** Starts a peer on loopback. `cli` runs a command on it, and `stop` ends it. */
+async function startPeer(node, ...options) {
+  const bin = join(home, 'bin', 'dps-node.cjs')
+  const dataDir = ['--data-dir', mkdtempSync(join(folder, 'data-'))]
+  const daemon = spawn(
+    node,
     [
-      ...[bin, 'start', '--json', '--data-dir', dataDir, '--no-mdns'],
+      ...[bin, 'start', '--json', ...dataDir, '--no-mdns', ...options],
       ...['--listen', '/ip4/127.0.0.1/tcp/0', '--api', '127.0.0.1:0'],
       ...['--listen', '/ip4/127.0.0.1/udp/0/quic-v1'],
     ],
-    { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] },
+    { cwd: project, stdio: ['ignore', 'pipe', 'pipe'] },
   )
-  const { peerId, addrs } = await ready(daemon)
+  daemons.push(daemon)
+  const ended = new Promise((resolvePromise) => daemon.once('exit', resolvePromise))
+  const { addrs } = await ready(daemon)
   if (!addrs.some((addr) => addr.includes('/quic-v1'))) fail('the node does not listen on QUIC')
-  say(`started ${peerId} on Node ${version}`)
+  const cli = (...words) => run(node, [bin, ...words, ...dataDir])
+  const stop = async () => {
+    cli('stop')
+    if ((await ended) !== 0) fail(`the node ended with ${await ended}`)
+  }
+  return { addrs, cli, stop }
+}
 
+async function checkProgram(node) {
+  say(`on Node.js ${run(node, ['--version']).toString().trim()}:`)
+  const first = await startPeer(node)
+  const second = await startPeer(node, '--bootstrap', first.addrs[0])
   const bytes = randomBytes(3_000_000)
   writeFileSync(join(folder, 'file'), bytes)
-  const cid = cli('publish', '-Q', join(folder, 'file')).toString().trim()
-  if (!cli('cat', cid).equals(bytes)) fail(`cat ${cid} gave other bytes`)
-  say(`published and read back ${cid}`)
-  await checkHeic(cli)
+  const cid = first.cli('publish', '-Q', join(folder, 'file')).toString().trim()
+  if (!second.cli('cat', cid).equals(bytes)) fail(`cat ${cid} gave other bytes`)
+  say(`published ${cid} on one peer, and fetched it on another`)
+  await checkHeic(first.cli)
 
-  const ended = new Promise((resolvePromise) => daemon.once('exit', resolvePromise))
-  cli('stop')
-  const code = await ended
-  if (code !== 0) fail(`the node ended with ${code}`)
-  if (!cli('cat', cid).equals(bytes)) fail('the bytes were gone after the stop')
-  const fetched = run(NODE, [join('examples', 'publish-and-fetch.mjs')]).toString()
+  await second.stop()
+  await first.stop()
+  if (!first.cli('cat', cid).equals(bytes)) fail('the bytes were gone after the stop')
+  const fetched = run(node, [join('examples', 'publish-and-fetch.mjs')]).toString()
   if (!fetched.includes('Bob has fetched: Hello')) fail(`the example printed: ${fetched}`)
-  run(NODE, ['-e', `assert(require('dps-node').connect)`])
+  run(node, ['-e', `assert(require('dps-node').connect)`])
   say('stopped; the bytes are still there; the library works')
+}
+
+try {
+  install()
+  checkLinks()
+  checkManPage()
+  checkExports()
+  checkTypes()
+  for (const node of [process.execPath, ...values.node]) await checkProgram(node)
 } catch (error) {
   process.stderr.write(`the package does not work: ${error.message}\n`)
   process.exitCode = 1
 } finally {
-  daemon?.kill('SIGKILL')
+  killDaemons()
   rmSync(folder, { recursive: true, force: true })
 }

@@ -1,7 +1,7 @@
 # Installs a node on each machine of the group "dps_nodes", and joins them to one cluster. The first machine of
 # the group creates it. Running it again changes nothing; with a new `dps_package` it updates one machine after the other.
 #
-# `dps_package` is the path of a tarball from `npm run package`, which is on the machines already.
+# `dps_package` is the path of a tarball from `npm pack`, which is on the machines already.
 #
 #   ansible-playbook -i inventory.ini playbook.yaml -e dps_package=/opt/dps-node-0.5.0.tgz
 - name: Storage nodes

@@ -3,8 +3,9 @@
  * `launcher.cjs`, and the files that an installed package runs. See
  * docs/decisions/0158-one-executable-file.md.
  *
- *   node scripts/executable/build.mjs [FOLDER]   writes it there, and prints its path. `npm run package` does so too
+ *   node scripts/executable/build.mjs [FOLDER]   writes it there, and prints its path
  *   … --arch arm64                               for that architecture instead of this machine's
+ *   … --all                                      for every architecture that this machine can build for
  *
  * A build for another architecture runs none of its code: this machine's Node.js makes the blob,
  * which holds neither a snapshot nor a code cache, and it is injected into the other binary of the
@@ -102,11 +103,8 @@ function indexOf(assets) {
   return { id, sizes, licenses }
 }
 
-/**
- * The architectures for which `npm run package` builds on this machine. Empty if npm has no Node.js
- * for it.
- */
-export function packagedArchitectures() {
+/** The architectures that this machine can build for. Empty if npm has no Node.js for it. */
+function allArchitectures() {
   if (nodePackage() === undefined) return []
   return platform === 'linux' && process.arch === 'x64' ? ['x64', 'arm64'] : [process.arch]
 }
@@ -117,7 +115,7 @@ export function packagedArchitectures() {
  * @param arch a value of `process.arch`
  * @throws if Node.js or a native addon is not available for that architecture
  */
-export function buildExecutable(folder, arch) {
+function buildExecutable(folder, arch) {
   const targetNode = shippedNode({ platform, arch })
   const node = shippedNode()
   const tools = installTools(nodePackage())
@@ -165,8 +163,10 @@ export function buildExecutable(folder, arch) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const { values, positionals } = parseArgs({
-    options: { arch: { type: 'string', default: process.arch } },
+    options: { arch: { type: 'string', default: process.arch }, all: { type: 'boolean' } },
     allowPositionals: true,
   })
-  console.log(buildExecutable(positionals[0] ?? '.', values.arch))
+  const architectures = values.all ? allArchitectures() : [values.arch]
+  if (architectures.length === 0) console.error('no executable: npm has no Node.js for this system')
+  for (const arch of architectures) console.log(buildExecutable(positionals[0] ?? '.', arch))
 }

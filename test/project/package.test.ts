@@ -30,8 +30,6 @@ const script = (name: string) => import(join(ROOT, 'scripts', name))
 const { EXTERNAL }: { EXTERNAL: string[] } = await script('bundled.mjs')
 const { shippedHoles } = await script('audit.mjs')
 
-const dependencies = Object.keys(manifest.dependencies)
-
 beforeAll(() => ensureBuilt())
 
 /** Returns the packages that a file imports, requires or re-exports, including imports of types. */
@@ -74,11 +72,13 @@ function importedPackages(folder: string, ending: string): Map<string, string> {
   return found
 }
 
-test('package: every npm import is a declared dependency, and every dependency is used', () => {
+test('package: every npm import is declared, and every dependency of an installation is used', () => {
   const imported = importedPackages('src', '.ts')
-  expect([...imported.keys()].filter((name) => !dependencies.includes(name))).toEqual([])
+  const declared = { ...manifest.dependencies, ...manifest.devDependencies }
+  expect([...imported.keys()].filter((name) => !(name in declared))).toEqual([])
   // protons writes the codecs in `src/wire`. `classic-level` is the compiled part of `level`.
-  expect(dependencies.filter((name) => !imported.has(name))).toEqual(['classic-level', 'protons'])
+  const unused = Object.keys(manifest.dependencies).filter((name) => !imported.has(name))
+  expect(unused).toEqual(['classic-level', 'protons'])
 })
 
 test('package: the lock file covers every platform, with a hash for each package', () => {
@@ -98,7 +98,7 @@ test('package: the lock file covers every platform, with a hash for each package
   expect(root.dependencies).toEqual(manifest.dependencies)
 })
 
-test('package: the bundle needs exactly what the published package depends on', () => {
+test('package: the bundle needs exactly the external packages', () => {
   const imported = ['.js', '.cjs'].flatMap((end) => [...importedPackages('dist', end).keys()])
   // Others are named only where bundled packages never come here, and are not installed.
   const installed = imported.filter((name) => lock[`node_modules/${name}`] !== undefined)

@@ -157,7 +157,7 @@ export interface KeptChunk {
 }
 
 /** The stored state of a draft. */
-interface Found {
+export interface Found {
   folder: ReturnType<typeof findPartFolder>
   /**
    * All parts of the draft, including any that are currently unreadable. Each name starts with the
