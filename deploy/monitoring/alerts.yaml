@@ -326,6 +326,14 @@ groups:
           summary: "Too few machines or disks are online, so the drive is read-only."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsUpdateRequired
+        expr: max by (job, code) (dps_problem{code="update-required"}) > 0
+        for: 1h
+        labels: { severity: critical }
+        annotations:
+          summary: "The drive is read-only until all of its machines are updated and online."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsFilesLost
         expr: max by (job, code) (dps_problem{code="files-lost"}) > 0
         for: 30s
@@ -579,7 +587,7 @@ groups:
         for: 30s
         labels: { severity: warning }
         annotations:
-          summary: "A pin from before version 0.4.0 lets anyone fetch a private file of the drive."
+          summary: "An old pin lets anyone fetch a private file of the drive."
           description: 'For the place and the remedy, run `dps-node status`.'
 
       - alert: DpsPinsIncomplete

@@ -21,7 +21,7 @@ export const FORMAT = 6
 export const FEATURE_LEVEL = 4
 
 /**
- * Maps each format that predates release 0.2.0 to the last commit that can read it. Format 0 stands
+ * Maps each format that predates the first release to the last commit that can read it. Format 0 stands
  * for builds from before formats were numbered.
  */
 const LAST_COMMITS: Readonly<Record<number, string>> = {

@@ -182,12 +182,6 @@ export function isWidening({ before, after }: AccessChange): boolean {
   return rankOf(after) > rankOf(before)
 }
 
-/** Returns the users who have been granted a folder at or below `path`. */
-export function peopleWithFolderIn<T extends Folders>(people: readonly T[], path: string): T[] {
-  const above = pathPrefix(path)
-  return people.filter(({ paths }) => paths.some((own) => pathPrefix(own).startsWith(above)))
-}
-
 /** Returns the path of a user's personal folder, which new users get by default. */
 export function ownFolderOf(userName: string): string {
   return `/${userName}`

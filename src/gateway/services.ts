@@ -192,7 +192,6 @@ export type UserControl = Pick<
   | 'suspendedGrants'
   | 'formerPaths'
   | 'pastPaths'
-  | 'canHidePast'
 >
 
 export interface DeviceControl {

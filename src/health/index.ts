@@ -17,7 +17,6 @@ export {
   OFFLOAD_STUCK_MS,
   PROBLEM_KINDS,
   REPAIR_STUCK_MS,
-  UPDATE_MS,
 } from './kinds.js'
 export { type Alert, alertOf, isListed, textOn, visibleTo } from './outlets.js'
 export {

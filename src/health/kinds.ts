@@ -18,7 +18,7 @@ const SETTLED_MS = 30_000
 /** Delay for the problems that a machine causes while it reboots. */
 const REBOOT_MS = 90_000
 /** Time allowed for updating all machines, before older versions cause a notification. */
-export const UPDATE_MS = DAY_MS
+const UPDATE_MS = DAY_MS
 /** Time without any progress after which copying counts as stuck. */
 export const REPAIR_STUCK_MS = HOUR_MS
 /** Time without any progress after which moving files counts as stuck, if space is short. */
@@ -535,6 +535,17 @@ const KINDS = {
     action: 'start-machine',
     ...FROM_CAUSE,
   }),
+  'update-required': drive({
+    summary: 'The drive is read-only until all of its machines are updated and online.',
+    title: 'The drive is read-only until its machines are updated',
+    // It doesn't fail the health check, because an orchestrator would stop updating the others.
+    severity: 'critical',
+    audience: 'users',
+    delayMs: HOUR_MS,
+    supersededBy: ['no-leader'],
+    action: 'update',
+    ...FROM_CAUSE,
+  }),
   'files-lost': drive({
     summary: 'Some files are not on any machine.',
     worseThan: ['files-unreadable', 'files-not-restored', 'cold-files-unreadable'],
@@ -897,7 +908,7 @@ const KINDS = {
   // ---- Publications
 
   'private-file-pinned': node<{ count: number; cid: string }>({
-    summary: 'A pin from before version 0.4.0 lets anyone fetch a private file of the drive.',
+    summary: 'An old pin lets anyone fetch a private file of the drive.',
     title: 'Anyone can fetch a private file',
     serviceId: 'files',
     // Whoever knows the CID can fetch the file.
@@ -1218,14 +1229,6 @@ const KINDS = {
     message: ({ title }) => `The health of ${title} is unknown, because it has not reported`,
     hint: askMachine,
   }),
-  'member-unsupported': drive<Named>({
-    summary: 'A machine or the leader runs a version that does not pass on problems.',
-    id: 'CODE/MACHINE',
-    delayMs: NEVER,
-    action: 'update',
-    message: ({ name }) => `The health of ${name} is unknown until all machines are updated`,
-    hint: askMachine,
-  }),
   'problems-omitted': drive<Named & { count: number }>({
     summary: 'A machine has more problems than fit in its report.',
     id: 'CODE/MEMBER',
@@ -1290,6 +1293,7 @@ const KINDS = {
   'features-blocked': membership<Named & { isResponding: boolean }>({
     summary: '`cluster status` has found a machine whose version holds back new features.',
     id: 'CODE/MACHINE',
+    supersededBy: ['update-required'],
     action: 'update',
     message: ({ name, isResponding }) =>
       `${name} ${isResponding ? 'runs' : 'is not responding and may run'} an older version of dps-node; new features are unavailable until it is updated`,

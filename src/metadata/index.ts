@@ -29,7 +29,6 @@ export type { NodeKind, NodeRecord, PosixAttributes } from '../wire/state/types.
 export {
   AccessDirectory,
   AuthorityStore,
-  MoveGuard,
   S3Keys,
   type S3KeyWithSecret,
   SyncQuestions,
@@ -199,7 +198,6 @@ export {
   ADDED_SEGMENTS_MAX,
   type Attributes,
   BUDGETS,
-  BUNDLES_LEVEL,
   type BucketPolicy,
   basisOf,
   bucketIsNotFolder,
@@ -329,7 +327,6 @@ export {
   searchEntries,
   statEntry,
   TEMPORARY_VERSIONS_MAX,
-  THINNING_LEVEL,
   transactionOf,
   transactions,
   UNDO_AUTHOR,
@@ -392,6 +389,7 @@ export {
   type StoreWrite,
   usableFeatureLevel,
   type View,
+  WRITABLE_LEVEL,
 } from './state-machine/index.js'
 export {
   ClusterClock,

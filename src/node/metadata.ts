@@ -30,7 +30,6 @@ import {
   History,
   MemberKeys,
   MetadataClient,
-  MoveGuard,
   memberTitles,
   NodeReports,
   NoTransport,
@@ -107,9 +106,8 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     log,
     peers: client ?? NO_PEERS,
     level: () => usableFeatureLevel(current.replica),
-    precheck: (command, options) => moveGuard.check(command, options),
+    makeWritable: (options) => cluster.levels.makeWritable(options),
   })
-  const moveGuard = new MoveGuard(direct)
   const feed = new ChangeFeed()
   const transportOf = (member: { clusterId: string; id: string }): Transport =>
     host === undefined

@@ -6,11 +6,9 @@ import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DpsError, MirroredFile, writeFileDurably } from '../base/index.js'
+import { WRITABLE_LEVEL } from '../metadata/index.js'
 import { DataDir, relistDisks } from '../store/index.js'
 import { checkNoClones, HOST_FILES, machineDirOf, machineOfFolder } from './disk-folder.js'
-
-/** The feature level that introduced protected disks. */
-export const PROTECTED_DISKS_LEVEL = 2
 
 export interface ProtectedDisk {
   /** The absolute path of the folder. */
@@ -159,7 +157,7 @@ export async function prepareRestore(
   return async (dataDir, { missing, ...restore }) => {
     const dir = await DataDir.open(dataDir, { create: true })
     try {
-      await DataDir.raiseLevel(dataDir, PROTECTED_DISKS_LEVEL)
+      await DataDir.raiseLevel(dataDir, WRITABLE_LEVEL)
       const hasSettings = existsSync(join(dataDir, 'config.toml'))
       const { value: former } = await diskListOf(dataDir).read()
       for (const [name, bytes] of files) {

@@ -23,17 +23,12 @@ import {
 import { digestOf, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
 import { holdsExtents } from '../healing/index.js'
 import type { Fact } from '../health/index.js'
-import { readFeatureLevel, readNode, type View } from '../metadata/index.js'
+import { readNode, type View } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
 import { headroomOf, isLowOnSpace } from '../placement/index.js'
 import type { DiskGroup, Disks, References, SharedSpace } from '../store/index.js'
 import { machineOfFolder } from './disk-folder.js'
 
-/**
- * The feature level that introduced pin stores. An earlier version would take them for disks of the
- * host, and place copies of the drive's files there.
- */
-const PIN_STORES_LEVEL = 4
 const FOLDER = 'pins'
 /** Key of the row that is present while no pin has chunks on the host's own disks. */
 const MOVED = 'moved'
@@ -199,7 +194,7 @@ export class PinStores {
       .protectedDisks()
       .filter(({ state }) => state === 'ok' || state === 'failed')
     const view = staying.length === 0 ? undefined : await this.#components.state()
-    if (view === undefined || readFeatureLevel(view) < PIN_STORES_LEVEL) return ['own']
+    if (view === undefined) return ['own']
     const { kind, draining } = readNode(view, this.#peerId) ?? {}
     // A system disk that is too small for the drive's files is also too small for pins.
     const storesNoFiles = draining || (kind === 'witness' && staying.length > 1)

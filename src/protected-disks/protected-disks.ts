@@ -60,7 +60,6 @@ import {
   type NodeReports,
   type Policy,
   policiesOf,
-  readFeatureLevel,
   readNode,
   runsOnOneMachine,
 } from '../metadata/index.js'
@@ -100,7 +99,6 @@ import {
   type DiskListContent,
   type DisplacedDisk,
   diskListOf,
-  PROTECTED_DISKS_LEVEL,
   type ProtectedDisk,
   saveDiskList,
   withDiskAt,
@@ -792,15 +790,7 @@ export class ProtectedDisks {
         },
       )
     }
-    if (readFeatureLevel(await cluster.metadata.read(options)) < PROTECTED_DISKS_LEVEL) {
-      throw new DpsError(
-        'FAILED_PRECONDITION',
-        'some members of the cluster run an older version of dps-node',
-        {
-          hint: 'to see which ones need updating, run: dps-node cluster status',
-        },
-      )
-    }
+    await cluster.metadata.read(options)
     const { kind, name } = members.records.find(({ peerId }) => peerId === this.#peerId) ?? {}
     if (kind === 'full-time' || this.isActive) return
     throw new DpsError('FAILED_PRECONDITION', `a ${kind} node can't protect its disks`, {

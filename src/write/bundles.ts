@@ -11,13 +11,11 @@ import { type Random, runs, systemRandom, toDpsError } from '../base/index.js'
 import { digestKey } from '../content/index.js'
 import { blocksOf, SLAB_BYTES } from '../ingest/index.js'
 import {
-  BUNDLES_LEVEL,
   contentOf,
   DEFAULT_POLICY,
   extentWith,
   type PutItem,
   policyOfNew,
-  readFeatureLevel,
   type StateReader,
   type View,
 } from '../metadata/index.js'
@@ -142,7 +140,6 @@ function codedGroups(
     const coded = files
       .filter((file) => hasPolicy(view, file, policy) && !hasCopies(view, file))
       .sort((a, b) => bytesOf(b.blocks) - bytesOf(a.blocks))
-    if (readFeatureLevel(view) < BUNDLES_LEVEL) return coded.map((file) => [file])
     // Known files are only needed if the cluster has lost them, so they must not add to the new ones.
     const groups = [coded.filter(isNew), coded.filter((file) => !isNew(file))]
     for (const file of files) seen.add(keyOf(file))

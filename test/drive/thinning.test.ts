@@ -3,12 +3,7 @@
 import { describe, expect, test, vi } from 'vitest'
 import { DAY_MS, HOUR_MS } from '../../src/base/index.js'
 import type { Handle } from '../../src/drive/index.js'
-import {
-  changeNotes,
-  placeOf,
-  S3_VERSIONS_ATTRIBUTE,
-  THINNING_LEVEL,
-} from '../../src/metadata/index.js'
+import { changeNotes, placeOf, S3_VERSIONS_ATTRIBUTE } from '../../src/metadata/index.js'
 import {
   RETAINED,
   RETAINED_KEY,
@@ -24,10 +19,9 @@ const MINUTE_MS = 60_000
 const MOUNT = { client: 'mount', owner: 'me' }
 const OTHER = { client: 'mount', owner: 'someone else' }
 
-async function setUp(level = THINNING_LEVEL) {
+async function setUp() {
   const world = await NamespaceWorld.create()
   const { state } = world.metadata
-  state.run({ type: 'raiseLevel', level })
   const node = await world.start()
   const { editing, namespace } = node
   const open = async (path: string, by = MOUNT) =>
@@ -185,14 +179,6 @@ describe('the versions of an open file', () => {
     })
     await save('/bucket/db', ['1', '2', '3'])
     expect(await versions('/bucket/db')).toEqual(['1', '2'])
-  })
-
-  test('nothing is thinned while a member runs an older release', async () => {
-    const { save, versions, editing, trash } = await setUp(THINNING_LEVEL - 1)
-    await save('/db', ['1', '2', '3'])
-    expect(await versions('/db')).toEqual(['1', '2'])
-    await editing.unlink('/db', { by: MOUNT })
-    expect(await trash()).toHaveLength(3)
   })
 
   test('a rewind to a thinned moment goes back to the last version before it', async () => {

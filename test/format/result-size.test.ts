@@ -1,6 +1,6 @@
 /**
  * Below feature level 3, the texts of rejected items count towards the size of a result, so they
- * can decide whether the command takes effect. The expected outcomes are those of version 0.2.0.
+ * can decide whether the command takes effect. The expected outcomes are those of feature level 1.
  */
 import { expect, test } from 'vitest'
 import { decodeResult, encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'

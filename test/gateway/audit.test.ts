@@ -125,7 +125,6 @@ test('changes and rejected attempts are logged for every protocol, but reads are
     onChange: () => () => {},
     change: async () => ({}) as never,
     users: async () => [],
-    canHidePast: () => true,
     auditRecords: async () => [],
   }
   const { url, client } = await startApi({ audit: log, namespace, people })

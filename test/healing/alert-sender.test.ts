@@ -58,7 +58,7 @@ async function cluster() {
       const machine = { uptimeMs: time.nowMs - startedMs, disks }
       latest.set(peerId, {
         atMs: time.nowMs,
-        report: { machine, ...(!member.isOld && { health }) },
+        report: { machine, health },
       })
     }
     const views = { records: () => records, reports: { of, refresh: report, pull: report } }
@@ -102,7 +102,7 @@ async function cluster() {
         },
       })
     const member = {
-      ...{ facts: [] as Fact[], isCutOff: false, isMute: false, isOld: false },
+      ...{ facts: [] as Fact[], isCutOff: false, isMute: false },
       ...{ disks: [] as object[], isRecovering: false },
       sender: newSender(),
       report,
@@ -218,18 +218,8 @@ test('a member that is online but does not report is unknown', async () => {
   c.isMute = true
   expect(await pass(200)).toEqual(['a raised member-unknown'])
   c.isMute = false
-  c.isOld = true
   expect(await pass(200)).toEqual(['a cleared member-unknown'])
-  expect(a.listed()).toEqual(['member-unsupported/c'])
-})
-
-test('under a leader of 0.3.0, a machine sends only what that leader does not know', async () => {
-  const { a, c, drive, pass } = await cluster()
-  a.isOld = true
-  await a.sender.stop()
-  c.facts = [CORRUPT, UNPLUGGED]
-  drive.facts = [UNREADABLE]
-  expect(await pass(600)).toEqual(['c raised meta-corrupt'])
+  expect(a.listed()).toEqual([])
 })
 
 test('an unplugged disk sends one message with its consequences, and one when it is back', async () => {
@@ -318,15 +308,6 @@ test("a member that can't clear its problem does not mute a recurrence", async (
   await a.sender.stop()
   drive.facts = [UNREADABLE]
   expect(await pass(300)).toEqual(['b raised files-unreadable'])
-})
-
-test("under a leader of 0.3.0, another machine's outage does not swallow a problem", async () => {
-  const { a, b, c, pass } = await cluster()
-  a.isOld = true
-  await a.sender.stop()
-  b.facts = [UNPLUGGED]
-  c.facts = [{ code: 'replica-stopped', cause }]
-  expect(await pass(600)).toEqual(['c raised replica-stopped'])
 })
 
 test('the repair of the known damage is not called resolved while its disk is being checked', async () => {

@@ -8,7 +8,6 @@ import { ManualTime } from '../support/manual-time.js'
 test('a spare records that it is complete as soon as its last extent is confirmed', async () => {
   const confirmed = new Set<number>()
   const spies = [
-    vi.spyOn(state, 'readFeatureLevel').mockReturnValue(2),
     vi.spyOn(state, 'extentOf').mockImplementation((_, extent) => {
       const holder = { peerId: 'spare', state: 'confirmed', missing: [] }
       return { holders: confirmed.has(extent) ? [holder] : [] } as never

@@ -36,7 +36,7 @@ test('the table refers only to its own codes, and no kind can hide or delay itse
   }
 })
 
-test('a missing disk is one problem, with the id that version 0.3.0 gave it', () => {
+test('a missing disk is one problem, with a stable id', () => {
   const disk = { subject: 'd1', disk: '/a' }
   const listed = onNas({
     nas: [

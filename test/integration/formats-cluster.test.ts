@@ -9,7 +9,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import { DAY_MS } from '../../src/base/index.js'
+import { DAY_MS, FEATURE_LEVEL } from '../../src/base/index.js'
 import { parseConfigFile } from '../../src/config/config.js'
 import { nodesAt, readDeviceFile, writeDeviceFile } from '../../src/paired-device/file.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
@@ -26,6 +26,7 @@ import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { driveTree, localTree, writeTree } from '../support/trees.js'
+import { levelOf } from '../support/updates.js'
 import { Home } from '../vault/home.js'
 
 test.runIf(IS_RECORDING)('format: records the cluster of a new release', async () => {
@@ -107,6 +108,42 @@ async function restoredFiles(home: Home) {
   return localTree(join(to, 'files'))
 }
 
+/** The recorded clusters whose feature level is too low for writes. */
+const READ_ONLY = ['0.2', '0.3', '0.4'].map((release) => `cluster-${release}.tar.gz`)
+
+describe.each(READ_ONLY)('update: %s', (name) => {
+  beforeEach(openYearsLater)
+
+  test('two members serve reads and logins, and take writes once the third is removed', async () => {
+    const { root, facts } = unpack(name)
+    const a = await startMember(root, 'a')
+    const b = await startMember(root, 'b', a)
+    const homes = [new Home(a), new Home(b)]
+    await eventually('a quorum', () => homes[0]!.ok('user ls'))
+    await checkAccess(b, facts)
+    const reason = 'read-only until all of its machines are updated and online: c is not responding'
+    for (const home of homes) {
+      const { stderr } = await home.run('mkdir /new')
+      expect(stderr).toContain(reason)
+      expect(stderr).toContain('To continue without it, run: dps-node cluster remove c ')
+      await expect.poll(async () => (await home.run('status')).stdout).toContain(reason)
+    }
+
+    await homes[0]!.ok('cluster remove c --force')
+    await homes[1]!.ok('mkdir /new')
+    expect(levelOf({ dataDir: join(root, 'b') })).toBe(FEATURE_LEVEL)
+    expect((await homes[1]!.run('status')).stdout).not.toContain('read-only until')
+  })
+
+  test('a member that recovers the drive alone takes writes', async () => {
+    const { root } = unpack(name)
+    const home = new Home(await startMember(root, 'a'))
+    await home.ok('cluster recover --force')
+    await home.ok('mkdir /new')
+    expect(levelOf({ dataDir: join(root, 'a') })).toBe(FEATURE_LEVEL)
+  })
+})
+
 describe.each(fixtureNames('cluster'))('format: %s', (name) => {
   beforeEach(openYearsLater)
 
@@ -114,8 +151,10 @@ describe.each(fixtureNames('cluster'))('format: %s', (name) => {
     const { root, facts, vault } = unpack(name)
     const a = await startMember(root, 'a')
     const b = await startMember(root, 'b', a)
+    const first = await startMember(root, 'c', a, b)
     const home = new Home(a, vault)
-    await eventually('a quorum', () => home.ok('ls /'))
+    await eventually('the drive takes writes', () => home.ok('mkdir /updated'))
+    await first.node.stop()
     await home.ok(`vault set v --location ${vault.place.location}`)
     expect(await home.json('vault status v')).toMatchObject({ coldFiles: 2 })
     // Without the third member, the erasure coded file must be calculated.

@@ -4,19 +4,18 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { MIB, randomBytes } from '../support/data.js'
-import { buildRelease, hasRelease } from '../support/earlier-release.js'
 import { startMachine, untilStatus } from '../support/household.js'
 import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
-import { BIN, type TestNode } from '../support/processes.js'
+import type { TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
 
 const PROTECTED = /^The drive can tolerate the loss of 1 disk/
 const PATIENT = { timeoutMs: 300_000 }
 
 /** Starts a server with three protected disks, and a system disk that stores only metadata. */
-async function protectedServer(diskBytes: number, bin = BIN) {
+async function protectedServer(diskBytes: number) {
   const disks = [1, 2, 3].map(() => new LoopDisk(diskBytes))
-  const server = await startMachine('server', { bin, env: { DPS_STORE_CAPACITY: '64MiB' } })
+  const server = await startMachine('server', { env: { DPS_STORE_CAPACITY: '64MiB' } })
   await server.ok(['disk', 'protect', ...disks.map(({ folder }) => folder)])
   await untilStatus(server, PROTECTED)
   return { server, disks }
@@ -96,29 +95,6 @@ describe.skipIf(!hasLoopDisks())('reclaiming space', () => {
 
     await expectSpaceToReturn(server, full)
   })
-
-  test.skipIf(!hasRelease('0.4.0'))(
-    'so does deleting from a drive that 0.4.0 has filled',
-    async () => {
-      const { server } = await protectedServer(200 * MIB, await buildRelease('0.4.0'))
-      // That release continues on the system disk. Each refusal leaves garbage, which frees space.
-      for (const [first, count] of [
-        [1, 220],
-        [1000, 60],
-        [2000, 60],
-      ] as const) {
-        await server.ok(['gc'], PATIENT)
-        await importPhotos(server, first, count, MIB)
-      }
-      await untilStatus(server, /^Disk .* full$[\s\S]*^Disk .* full$/m)
-      const full = await usedBytes(server)
-      await server.stop()
-      server.bin = BIN
-      await server.start()
-      await expectSpaceToReturn(server, full)
-      await untilStatus(server, PROTECTED)
-    },
-  )
 
   test('a system disk that stores files takes no single copies once the other disk is full', async () => {
     const disk = new LoopDisk(120 * MIB)

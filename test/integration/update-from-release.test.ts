@@ -23,11 +23,11 @@ import { localTree } from '../support/trees.js'
 import { levelOf, WRITE_EVERY_MS, Writer } from '../support/updates.js'
 import { TestVault } from '../support/vault-commands.js'
 
-const RELEASE = '0.4.0'
+const RELEASE = '0.5.0'
 /** Every tenth file is as large as a small photo, and is erasure coded. */
 const sizeOf = (n: number) => (n % 10 === 9 ? 1.5 * MIB : 3_000)
 /** The only problems that may be reported. */
-const UPDATE_NOTICE = /version of dps-node|until all machines are updated/
+const UPDATE_NOTICE = /version of dps-node/
 const HEALING_MS = 90_000
 const LARGE_BYTES = 20 * MIB
 const READ_BYTES = 4 * KIB
@@ -168,7 +168,7 @@ test.skipIf(!hasLoopDisks() || noMountReason !== undefined || !hasRelease(RELEAS
       closed.set(path, sha256(Buffer.from(path)))
       await uploads.goesOn()
       isRestarting = false
-      // `restore --to` and `user add` apply differently from feature level 4 on.
+      // These commands have several versions, which both programs must apply in the same way.
       const removed = `/restored-${installs - 1}`
       await run(server, 'rm', removed)
       await run(server, 'restore', removed, '--to', `/restored-${installs}`)

@@ -7,7 +7,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { buildRelease, hasRelease } from '../support/earlier-release.js'
 import { hasLoopDisks } from '../support/loop-disk.js'
 import { cleanUpFile } from '../support/temp.js'
 import { runCommand, terminate, UsageError, wholeNumber } from '../support/test-command.js'
@@ -81,8 +80,6 @@ async function runLives(values: Values, first: number, count: number): Promise<b
   if (!hasLoopDisks())
     throw new UsageError('this test needs Linux, root, loop devices, mkfs.ext4 and python3')
   const jobs = Math.max(1, wholeNumber(values.jobs))
-  const mayNeedRelease = values.steps?.includes('0.3.0') ?? true
-  if (mayNeedRelease && hasRelease('0.3.0')) await buildRelease('0.3.0')
   const logs = mkdtempSync(join(tmpdir(), 'dps-lifecycle-'))
   let [started, passed, isInterrupted] = [0, 0, false]
   // A terminal sends the signal to the lives too, which then unmount their disks.

@@ -36,8 +36,8 @@ function fault({ weight, variants, run }: Step): Step {
       return weight(home) * (faults === 0 ? 1 : faults === 1 && isNew ? 1.5 : 0.15)
     },
     variants(home) {
-      const { server, trouble, oldServer } = home
-      return server.isUpdated && !oldServer && trouble.faults < FAULTS_MAX ? variants(home) : []
+      const { trouble, oldServer } = home
+      return !oldServer && trouble.faults < FAULTS_MAX ? variants(home) : []
     },
     run(home, variant) {
       home.trouble.faults++

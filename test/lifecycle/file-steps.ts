@@ -146,7 +146,7 @@ export const FILE_STEPS: Record<string, Step> = {
       if (!home.server.isProtected) return 0.03
       return timesDone(home, 'import') === 0 ? 1 : home.history.at(-1) === 'image' ? 0.5 : 0.03
     },
-    variants: (home) => when(home.isHealthy && home.server.isUpdated),
+    variants: (home) => when(home.isHealthy),
     async run(home) {
       await importPhotos(home, `photos-${home.history.length}`, PHOTOS)
       recordGuarantees(home, await heal(home, Date.now()), true)
@@ -180,7 +180,7 @@ export const FILE_STEPS: Record<string, Step> = {
         for (const name of written.slice(2)) await remove(home, name)
         await home.server.ok(['trash', 'empty', '--all', '--force'])
         await home.server.run(['gc'])
-        if (written.length > 2 && home.server.isUpdated)
+        if (written.length > 2)
           await checkSpace(home, full, (full.bytes - before) * (1 - 2 / written.length))
       }
       await untilHealthy(home, Date.now())
@@ -194,7 +194,6 @@ export const FILE_STEPS: Record<string, Step> = {
       when(
         home.isHealthy &&
           home.server.isProtected &&
-          home.server.isUpdated &&
           !home.vault?.isOverflow &&
           timesDone(home, 'hoard') === 0,
       ),

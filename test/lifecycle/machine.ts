@@ -6,7 +6,7 @@ import type { problemJson } from '../../src/cli/node/status.js'
 import { MIB } from '../support/data.js'
 import { diskMembersOf, startMachine } from '../support/household.js'
 import { LoopDisk } from '../support/loop-disk.js'
-import { BIN, type RunResult, type TestNode } from '../support/processes.js'
+import type { RunResult, TestNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
 import type { Medium, Version } from './ledger.js'
 
@@ -88,8 +88,8 @@ export class Machine {
     this.#log = log
   }
 
-  static async install(name: string, system: Disk, bin: string, log: Log): Promise<Machine> {
-    return new Machine(name, system, await startMachine(name, { dataDir: system.folder, bin }), log)
+  static async install(name: string, system: Disk, log: Log): Promise<Machine> {
+    return new Machine(name, system, await startMachine(name, { dataDir: system.folder }), log)
   }
 
   get plugged(): Disk[] {
@@ -109,10 +109,6 @@ export class Machine {
     return this.disks.some(({ isProtected }) => isProtected)
   }
 
-  get isUpdated(): boolean {
-    return this.node.bin === BIN
-  }
-
   async boot(): Promise<void> {
     if (!this.node.running) await this.node.start()
   }
@@ -129,8 +125,8 @@ export class Machine {
 
   /** Runs a command and logs its result. Most commands run in this process, which is faster. */
   async run(args: readonly string[], input = ''): Promise<RunResult> {
-    const ownProcess = !this.isUpdated || args[0] === 'recover'
-    const options = { input, ownProcess, bin: this.node.bin, timeoutMs: COMMAND_TIMEOUT_MS }
+    const ownProcess = args[0] === 'recover'
+    const options = { input, ownProcess, timeoutMs: COMMAND_TIMEOUT_MS }
     const result = await this.node.run(args, options).catch((cause) => {
       throw new Error(`invariant 6: ${args[0]} did not end`, { cause })
     })

@@ -1,7 +1,5 @@
 /** The steps in which the owner sets up or changes a healthy drive. */
 import { join } from 'node:path'
-import { buildRelease, hasRelease } from '../support/earlier-release.js'
-import { BIN } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 import { writeFiles } from './file-steps.js'
 import type { Household } from './household.js'
@@ -15,10 +13,9 @@ const SMALL_DISK_MIB = 165
 /** A spare has space for all files. */
 const SPARE_DISK_MIB = 900
 const DISKS_MAX = 4
-const RELEASE = '0.3.0'
 
-async function install(home: Household, name: string, sizeMib: number, bin: string) {
-  const machine = await Machine.install(name, new Disk('system', sizeMib), bin, home.log)
+async function install(home: Household, name: string, sizeMib: number) {
+  const machine = await Machine.install(name, new Disk('system', sizeMib), home.log)
   home.installed.push(machine)
   return machine
 }
@@ -36,29 +33,15 @@ const isQuiet = (home: Household) => home.isHealthy && home.oldServer === undefi
 /** The first step of every life. */
 export const INSTALL: Step = {
   weight: () => 1,
-  variants: () => ['current', 'current', 'small', 'small', ...when(hasRelease(RELEASE), [RELEASE])],
+  variants: () => ['current', 'current', 'small', 'small'],
   async run(home, version) {
-    const bin = version === RELEASE ? await buildRelease(RELEASE) : BIN
     const sizeMib = version === 'small' ? SMALL_DISK_MIB : SYSTEM_DISK_MIB
-    home.server = await install(home, 'server', sizeMib, bin)
+    home.server = await install(home, 'server', sizeMib)
     await writeFiles(home)
   },
 }
 
 export const SETUP_STEPS: Record<string, Step> = {
-  update: {
-    weight: ({ history }) => (history.length < 3 ? 0.05 : 1),
-    variants: (home) => when(!home.server.isUpdated),
-    async run(home) {
-      for (const machine of home.machines) {
-        await machine.shutDown()
-        machine.node.bin = BIN
-        await machine.boot()
-      }
-      await untilHealthy(home)
-    },
-  },
-
   add: {
     weight: ({ server }) => (server.disks.length === 0 ? 0.12 : 0.03),
     variants: (home) => when(isQuiet(home) && home.server.disks.length < DISKS_MAX),
@@ -103,7 +86,7 @@ export const SETUP_STEPS: Record<string, Step> = {
     variants: (home) => when(isQuiet(home) && home.spare === undefined),
     async run(home) {
       const name = `desktop${timesDone(home, 'join')}`
-      const spare = await install(home, name, SPARE_DISK_MIB, home.server.node.bin)
+      const spare = await install(home, name, SPARE_DISK_MIB)
       const { stdout } = await home.server.ok(['cluster', 'invite'])
       const sinceMs = Date.now()
       await spare.ok(['cluster', 'join', '--part-time', stdout.trim()])

@@ -9,14 +9,7 @@ import {
 import { apply } from '../../src/metadata/state-machine/apply.js'
 import { decodeOutcome } from '../../src/metadata/state-machine/codec.js'
 import type { StateValue } from '../../src/metadata/state-machine/state-value.js'
-import {
-  readToken,
-  readTotals,
-  readUser,
-  rightsOfUser,
-  USERS,
-  withoutSecrets,
-} from '../../src/metadata/users/records.js'
+import { readToken, readTotals, readUser, rightsOfUser } from '../../src/metadata/users/records.js'
 import { pastAccess } from '../../src/metadata/users/rights.js'
 import { unneededTokens } from '../../src/metadata/workers/token-sweeper.js'
 import { TIME_MS } from './machine-support.js'
@@ -26,8 +19,9 @@ function emptyState() {
   const rows = new Map<string, StateValue>()
   const state = { get: (key: string) => rows.get(key) }
   let index = 0
-  const execute = (command: Command, level?: number) => {
-    const proposal = { ...encodeCommand(command, level), session: 0, seq: 0, lowest: 0 }
+  const execute = (command: Command, version?: number) => {
+    const encoded = { ...encodeCommand(command), ...(version && { version }) }
+    const proposal = { ...encoded, session: 0, seq: 0, lowest: 0 }
     index++
     const applied = apply(
       state,
@@ -137,33 +131,6 @@ const KID = {
   readOnlyPaths: ['/photos'],
 } as const
 
-test('read-only folders and per-user S3 keys require feature level 2', () => {
-  const sealed = new Uint8Array(1)
-  const key = {
-    type: 'createS3Key',
-    id: 'A'.repeat(20),
-    path: '/',
-    readOnly: false,
-    sealed,
-  } as const
-  for (const command of [KID, { ...key, user: 'kid' }]) {
-    expect(() => encodeCommand(command, 1)).toThrow('older version of dps-node')
-    expect(encodeCommand(command, 2).version).toBe(2)
-  }
-  for (const command of [{ ...KID, readOnlyPaths: [] }, key])
-    expect(encodeCommand(command, 1).version).toBe(1)
-})
-
-test('0.2.0 treats a writer with read-only folders as a reader when it rebuilds a cluster from the history', () => {
-  const { state, execute } = emptyState()
-  execute(KID)
-  const user = readUser(state, 'kid')!
-  expect(rightsOfUser(user)).toMatchObject({ role: 'writer', readOnlyPaths: ['/photos'] })
-  // The only fields about rights that 0.2.0 decodes.
-  const { role, paths } = USERS.decode(withoutSecrets(USERS.encode(user)))
-  expect({ role, paths }).toEqual({ role: 'reader', paths: ['/kid', '/photos'] })
-})
-
 /** Checks whether the user `kid` may read what was at a path just before the given command. */
 function couldRead({ state }: ReturnType<typeof emptyState>, path: string, index: number) {
   const kid = { kind: 'user', id: 'kid', version: readUser(state, 'kid')!.id } as const
@@ -177,7 +144,6 @@ test('a permission from before feature level 4 shows the whole past until an adm
   drive.execute(KID, 3)
   drive.execute({ ...change, changes: [{ path: '/more', access: 'write' }] })
   expect(seen()).toEqual(['/kid', '/photos'])
-  expect(() => drive.execute({ ...change, hidePast: ['/kid'] }, 3)).toThrow('older version')
   drive.execute({ ...change, hidePast: ['/kid'] })
   // A node that doesn't know yet that the level has risen must not undo that.
   drive.execute({ ...change, role: 'reader' }, 3)

@@ -112,7 +112,7 @@ test.for([
   await node.expectAll()
 })
 
-test('checkpoint: is created at startup for data that has none, as from 0.2.0', async () => {
+test('checkpoint: is created at startup for data that has none', async () => {
   const node = await single()
   await node.age()
   await node.stop()

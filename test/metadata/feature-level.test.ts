@@ -42,7 +42,7 @@ beforeEach(() => {
 test('feature level: a cluster uses a new command once all members are updated', async () => {
   const nodes = new LocalNodes()
   const names = ['a', 'b', 'c']
-  for (const name of names) nodes.older.add(name)
+  for (const name of names) nodes.older.set(name, NEXT - 1)
   const [a, b, c] = await Promise.all(names.map((name) => nodes.start(name)))
   await nodes.join(b!, a!)
   await nodes.join(c!, a!)
@@ -61,6 +61,7 @@ test('feature level: a cluster uses a new command once all members are updated',
   const warnings = problemsOf((await updated.cluster.status()).facts)
   expect(warnings.map(({ hint }) => hint)).toEqual(['update dps-node on b', 'update dps-node on c'])
   // What old members know still works.
+  await updated.metadata.execute({ type: 'setUndoWindow', windowMs: 1 })
   handler.leastVersion = () => 1
   await updated.metadata.execute(COMMAND)
   delete handler.leastVersion
@@ -84,7 +85,7 @@ test('feature level: a cluster uses a new command once all members are updated',
 
 test('feature level: an old node is told to update before it joins', async () => {
   const nodes = new LocalNodes()
-  nodes.older.add('b')
+  nodes.older.set('b', NEXT - 1)
   const [a, b] = await Promise.all([nodes.start('a'), nodes.start('b')])
   await eventually(
     'the level is raised',
@@ -111,7 +112,7 @@ test('feature level: commands are sent in the newest version that all members su
   expect(() => versionAt(NEXT - 1)).toThrow('older version of dps-node')
   expect(versionAt(NEXT)).toBe(2)
   handler.leastVersion = () => 1
-  expect(versionAt(1)).toBe(1)
+  expect(versionAt(NEXT - 1)).toBe(1)
   expect(requiredLevel({ tag: 50, version: 1 })).toBe(1)
   expect(requiredLevel({ tag: handler.tag, version: 2 })).toBe(NEXT)
   expect(requiredLevel({ tag: 9999, version: 1 })).toBe(NEXT)

@@ -58,8 +58,8 @@ export interface LocalNodesInit extends MembershipInit {
 
 export class LocalNodes {
   readonly running = new Map<string, LocalNode>()
-  /** Nodes whose program has only the first feature level. */
-  readonly older = new Set<string>()
+  /** The feature levels of the nodes that run an older program. */
+  readonly older = new Map<string, number>()
   /** The networks for Raft's messages, by cluster id. */
   readonly #networks = new Map<string, LocalNetwork>()
   readonly #init: LocalNodesInit
@@ -91,16 +91,18 @@ export class LocalNodes {
       ...parts,
       peers: this.#peersOf(peerId),
       level: () => usableFeatureLevel(current.replica),
+      makeWritable: (options): Promise<void> => cluster.levels.makeWritable(options),
     })
     const execute = metadata.execute.bind(metadata)
-    metadata.execute = (command, options) =>
-      command.type === 'raiseLevel' && this.older.has(peerId)
-        ? Promise.reject(new DpsError('UNIMPLEMENTED', 'this program is too old'))
-        : execute(command, options)
+    metadata.execute = (command, options) => {
+      const level = this.older.get(peerId)
+      const isCapped = command.type === 'raiseLevel' && level !== undefined
+      return execute(isCapped ? { ...command, level } : command, options)
+    }
     const members = new ClusterMembers(peerId)
     const network = offline ? undefined : this.#networkOf(peerId)
     const pageCalls = new PageCalls({ ...parts, current, members, network })
-    const cluster = new Cluster(
+    const cluster: Cluster = new Cluster(
       {
         ...parts,
         metadata,
@@ -198,11 +200,11 @@ export class LocalNodes {
           pages: (call) => pageCalls.receive(call),
         } as Record<Method, Handler>
         server.admit({ peer: from, method })
-        const isOldJoining = method === 'join' && this.older.has(from)
+        const isOldJoining = method === 'join' && this.older.has(from) && !this.older.has(to)
         const work = handlers[method]({
           peer: from,
           payload: isOldJoining
-            ? encodeJoinRequest({ ...decodeJoinRequest(payload), level: 1 })
+            ? encodeJoinRequest({ ...decodeJoinRequest(payload), level: this.older.get(from)! })
             : payload,
           signal: signal ?? new AbortController().signal,
         })
@@ -211,7 +213,7 @@ export class LocalNodes {
         })
         await this.onCall(from, method, 'after')
         if (method === 'probe' && this.older.has(to)) {
-          return encodeProbe({ ...decodeProbe(reply.payload), level: 1 })
+          return encodeProbe({ ...decodeProbe(reply.payload), level: this.older.get(to)! })
         }
         return reply.payload
       },

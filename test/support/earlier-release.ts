@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { ROOT } from './processes.js'
 
-const COMMITS = { '0.2.0': '5f592f94', '0.3.0': '55ab828d', '0.4.0': 'be77a004' }
+const COMMITS = { '0.5.0': '8e798036f' }
 type Release = keyof typeof COMMITS
 
 /** Checks whether this clone has the release. A shallow clone doesn't. */

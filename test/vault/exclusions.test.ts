@@ -1,13 +1,7 @@
-// @module-tag full
-/** Folders that a vault excludes, and the alert about a vault among the backed-up files. */
-import { readFileSync } from 'node:fs'
-import { expect, test, vi } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
-import { MetadataClient } from '../../src/metadata/index.js'
+import { expect, test } from 'vitest'
 import { MIB, randomBytes } from '../support/data.js'
-import { startPeer, startPeers } from '../support/nodes.js'
+import { startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
-import { cleanUp, eventually } from '../support/temp.js'
 import { folderPlace, Home } from './home.js'
 
 const LARGE = randomBytes(3 * MIB, 1)
@@ -117,37 +111,6 @@ test('exclusions that are mistyped, contradict --path, or would hide cold files 
   await home.ok(`vault add w ${folderPlace().location} --except /files/sub`)
   await home.ok('vault run w')
   expect(await home.json('vault status v')).toMatchObject({ coldBackup: null })
-})
-
-test('until every member is updated, backups work and exclusions are rejected before the store is touched', async () => {
-  let isMixed = true
-  const { execute } = MetadataClient.prototype
-  const spy = vi.spyOn(MetadataClient.prototype, 'execute')
-  cleanUp(() => spy.mockRestore())
-  spy.mockImplementation(function (this: MetadataClient, command, options) {
-    if (isMixed && command.type === 'raiseLevel')
-      return Promise.reject(new DpsError('UNAVAILABLE', 'a member is too old'))
-    return execute.call(this, command, options)
-  })
-  const home = new Home((await startPeers(2))[0]!)
-  const pointer = 'f'.repeat(64)
-  await home.put({ a: 'one', 'vault/latest/keys': pointer })
-  const refused = await home.run(`vault add v ${home.place.location} --except /files/vault`)
-  expect(refused.stderr).toContain("older version of dps-node, which can't exclude folders")
-  await home.add()
-  await home.ok('vault status')
-  const headers = () =>
-    home.objects('packs').filter((path) => readFileSync(path).toString('latin1', 0, 4) === 'dpv1')
-  expect(headers(), 'packs of level 2').toEqual([])
-
-  isMixed = false
-  await eventually(
-    'the level is raised',
-    async () => (await home.run('vault set v --except /files/vault')).code === 0,
-  )
-  await home.put({ b: 'two' })
-  await expectRestored(home, { 'files/a': 'one', 'files/b': 'two' })
-  expect(headers()).not.toEqual([])
 })
 
 test("two friends who host each other's vault get an alert, and its command stops the growth", async () => {

@@ -439,16 +439,9 @@ test.skipIf(!hasBrowser).for(['desktop', 'phone'])(
     await dialog.getByRole('checkbox', { name: 'kim: Sees the past', checked: true }).waitFor()
     expect(await pastPaths()).toEqual(['/trip'])
 
-    await page.route('**/ListUsers*', async (route) => {
-      const json = await (await route.fetch()).json()
-      await route.fulfill({ json: { ...json, canHidePast: false } })
-    })
     await dialog.getByLabel('Add a person').selectOption('New person…')
     await expectNoBarriers(page)
     await page.goto(`${node.api}/#system/people`)
-    await page.reload()
-    await page.getByText('They will also see earlier versions').waitFor()
-    await page.unrouteAll({ behavior: 'wait' })
     await page.reload()
     await page.getByRole('checkbox', { name: 'the past of /trip', checked: true }).click()
     await expect.poll(pastPaths).toEqual([])

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import {
-  BUNDLES_LEVEL,
   contentOf,
   copiesCount,
   EXTENT_BYTES,
@@ -23,11 +22,10 @@ const files = (count: number, sizeBytes: number) =>
   Array.from({ length: count }, (_, at) => randomBytes(sizeBytes, at + 1))
 
 /** A witness with three disks. */
-async function server(level = BUNDLES_LEVEL) {
+async function server() {
   const it = await NamespaceWorld.create()
   it.addHolders(3)
   it.self = { ...it.self, isCounted: false, isWitness: true }
-  await it.metadata.execute({ type: 'raiseLevel', level })
   const node = await it.start()
   const { onStore } = it
   const sent = { bytes: 0 }
@@ -101,7 +99,6 @@ test('the slices of a rejected file are rewritten', async () => {
 test('the holder of a slice does no work for each file in it', async () => {
   const it = await NamespaceWorld.create()
   it.addHolders(2)
-  await it.metadata.execute({ type: 'raiseLevel', level: BUNDLES_LEVEL })
   const node = await it.start()
   const unplace = vi.spyOn(node.references, 'unplace')
   const path = tempDir()
@@ -122,7 +119,6 @@ test('a local folder fills its bundles, even if the disks are idle', async () =>
 async function holder() {
   const it = await NamespaceWorld.create()
   it.addHolders(2)
-  await it.metadata.execute({ type: 'raiseLevel', level: BUNDLES_LEVEL })
   return { metadata: it.metadata, node: await it.start() }
 }
 
@@ -174,13 +170,6 @@ test.each(['is offline', 'fails', 'fails to sync'])(
     expect(extents.filter(({ coding }) => coding)).toEqual([])
   },
 )
-
-test('while a member runs 0.3.0, photos are coded alone', async () => {
-  const { it, put } = await server(BUNDLES_LEVEL - 1)
-  const extents = await put([...files(3, 3e6), ...files(10, 500_000)])
-  expect(extents.flatMap(({ coding, contents }) => (coding ? contents : []))).toEqual([1, 1, 1])
-  expect(it.metadata.commands.filter((command) => 'bundles' in command)).toEqual([])
-})
 
 test('sparse files do not make an extent larger than its limit', async () => {
   const { put } = await server()

@@ -9,7 +9,6 @@ import { fileItem } from '../../src/drive/namespace/put-file.js'
 import type { PutEvent } from '../../src/drive/namespace/types.js'
 import { smallTree } from '../../src/ingest/index.js'
 import {
-  BUNDLES_LEVEL,
   closeTransactions,
   contentOf,
   DEFAULT_POLICY,
@@ -39,7 +38,6 @@ async function server() {
   world.addHolders(3)
   world.self = { ...world.self, isCounted: false, isWitness: true }
   const { metadata, onStore } = world
-  await metadata.execute({ type: 'raiseLevel', level: BUNDLES_LEVEL })
   await metadata.execute({ type: 'applyPolicy', place: placeOf('/'), policy: '2+1' })
   const node = await world.start()
   const entered = vi.spyOn(node.writes, 'putSmall').mock.calls

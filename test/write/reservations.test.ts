@@ -2,7 +2,7 @@
 /** Files above `SMALL_BYTES`, such as photos, use the intake as far as its memory allows. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { MEMORY_BYTES_MIN, memoryBudget, setMemoryBudget } from '../../src/base/index.js'
-import { BUNDLES_LEVEL, copiesCount, extentWith } from '../../src/metadata/index.js'
+import { copiesCount, extentWith } from '../../src/metadata/index.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { NamespaceWorld } from '../support/namespace.js'
 import { placedBlocks } from '../support/placed-blocks.js'
@@ -12,7 +12,6 @@ async function server(policy = '2+1') {
   const it = await NamespaceWorld.create()
   it.addHolders(3)
   it.self = { ...it.self, isCounted: false, isWitness: true }
-  await it.metadata.execute({ type: 'raiseLevel', level: BUNDLES_LEVEL })
   const node = await it.start()
   const spies = { begin: vi.spyOn(node.writes, 'begin'), small: vi.spyOn(node.writes, 'putSmall') }
   let names = 0

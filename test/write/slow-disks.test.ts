@@ -2,7 +2,7 @@
 /** A write waits for protected disks that are merely slow, instead of settling for one copy. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { DpsError, type ErrorCode } from '../../src/base/index.js'
-import { BUNDLES_LEVEL, copiesCount } from '../../src/metadata/index.js'
+import { copiesCount } from '../../src/metadata/index.js'
 import type { ClusterNode } from '../../src/write/index.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { collect, pieces } from '../support/files.js'
@@ -15,7 +15,6 @@ async function server(disks = 3) {
   it.addHolders(disks)
   it.others = it.others.map((each) => ({ ...each, name: `disk ${each.peerId}`, isAwaited: true }))
   if (disks > 1) it.self = { ...it.self, isCounted: false, isWitness: true }
-  await it.metadata.execute({ type: 'raiseLevel', level: BUNDLES_LEVEL })
   const { namespace } = await it.start()
   const policy = disks === 3 ? '2+1' : '2-copies'
 

@@ -121,7 +121,7 @@ async function change(
   const { client } = await context.running()
   const { signal } = context
   const { displayName } = options
-  const { users, canHidePast } = await client.access.listUsers({}, { signal })
+  const { users } = await client.access.listUsers({}, { signal })
   const before = users.find((each) => each.name === name)
   const { changes, ...folders } = wantedFolders(name, options, isNew ? undefined : before)
   // Validate the quota first, so that nothing is changed if it can't be set. An unknown or
@@ -155,18 +155,11 @@ async function change(
   )
   const user = answer.user!
   noteCreated(context, answer)
-  if (canHidePast) {
-    notePast(context, user)
-    if (options.showPast) {
-      context.note(
-        'that is everything that was at these paths, even in a deleted folder of the same name, but not the time before a folder was moved or renamed',
-      )
-    }
-  } else if (user.role !== 'admin' && !options.showPast && (isNew || named.length > 0)) {
-    context.noteAsIs(
-      `warning: ${name} also sees the earlier versions, trash and history of these folders, because not all machines run dps-node 0.5.0 or later`,
+  notePast(context, user)
+  if (options.showPast) {
+    context.note(
+      'that is everything that was at these paths, even in a deleted folder of the same name, but not the time before a folder was moved or renamed',
     )
-    context.note(`after updating them, run: dps-node user set ${name} --hide-past`)
   }
   if (before?.role === 'admin' && user.role !== 'admin' && foldersText(user) === 'everything') {
     context.note(

@@ -3,7 +3,7 @@
 import { lstat } from 'node:fs/promises'
 import { basename, posix, resolve } from 'node:path'
 import type { PutEvent } from '../../api-protocol/index.js'
-import { DpsError, peopleWithFolderIn, shellWord, toDpsError } from '../../base/index.js'
+import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { CliCommand, CommandContext, Operand, Options } from '../api/context.js'
@@ -243,15 +243,6 @@ export const move: CliCommand = async (context, [from, to], options) => {
   } else {
     context.line(`moved ${shown(paths.from)} to ${shown(moved.path)}`)
   }
-  if (context.isRemote) return
-  // The move has already succeeded, so errors from this call are ignored.
-  const listed = await client.access
-    .listUsers({}, { signal: context.signal })
-    .catch(() => undefined)
-  for (const { name } of peopleWithFolderIn(listed?.users ?? [], paths.from))
-    context.note(
-      `warning: the permissions of ${name} still refer to the old path; see: dps-node user ls`,
-    )
 }
 
 /**

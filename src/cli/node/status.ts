@@ -22,7 +22,7 @@ type Health = NonNullable<StatusResponse['health']>
 
 const NOT_RUNNING = 'no problems found, but the node is not running; start it with: dps-node'
 /** Codes of the problems that stand for other problems, which are not known. */
-const UNKNOWN = ['member-unknown', 'member-unsupported', 'problems-omitted']
+const UNKNOWN = ['member-unknown', 'problems-omitted']
 const STOP_POLL_MS = 25
 // Longer than the node's own timeout for stopping its components.
 const STOP_WAIT_MS = 120_000

@@ -22,10 +22,8 @@ import {
   nextVersion,
   PAST_VERSIONS_MAX,
   pastVersionOf,
-  readFeatureLevel,
   type StateClient,
   TEMPORARY_VERSIONS_MAX,
-  THINNING_LEVEL,
   type View,
   versionsAt,
 } from '../../metadata/index.js'
@@ -100,13 +98,7 @@ export class Thinning {
    *
    * @param entry the entry that the commit replaces. The commit must expect its version
    */
-  plan(
-    { series }: NamedFile,
-    place: EntryPlace,
-    entry: EntryInfo | undefined,
-    view: View,
-  ): PlannedCommit {
-    if (readFeatureLevel(view) < THINNING_LEVEL) return { amends: false, done: async () => {} }
+  plan({ series }: NamedFile, place: EntryPlace, entry: EntryInfo | undefined): PlannedCommit {
     const { clock } = this.#components
     const { finished } = series
     const isOwn = series.hasWritten(finished, entry)

@@ -172,7 +172,7 @@ export class WriteBack {
       const { place } = named as NamedFile
       if (place === undefined) return
       const shared = this.#sharedFor(view, { ...named, place }, entry)
-      const target = { ...options, place, entry, view }
+      const target = { ...options, place, entry }
       const { file } = named
       try {
         if (shared.init.locks === undefined && isSmallInMemory(file.finished!.content!))
@@ -197,13 +197,12 @@ export class WriteBack {
       isNew = false,
       place: { directoryId, name },
       entry,
-      view: planned,
-    }: WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined; view: View },
+    }: WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined },
     prepare: (finished: FinishedState) => Promise<PreparedContent>,
   ): Promise<void> {
     const { file } = named
     const finished = file.finished!
-    const plan = this.#components.thinning.plan(named, { directoryId, name }, entry, planned)
+    const plan = this.#components.thinning.plan(named, { directoryId, name }, entry)
     const { cid, sizeBytes, sha256, commit } = await prepare(finished)
     // A new file replaces any existing entry and inherits nothing from it.
     const before = file.committed.version > 0 ? entry : undefined

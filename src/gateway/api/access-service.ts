@@ -154,7 +154,7 @@ export function accessService(
           )
           users.push({ ...listed, missingPaths: [...missing, ...blocked] })
         }
-        return { users, canHidePast: people.canHidePast() }
+        return { users, canHidePast: true }
       },
     },
     setUser: {
@@ -166,8 +166,7 @@ export function accessService(
         if (showPast.some((path) => hidePast.includes(path))) {
           throw new DpsError('INVALID_ARGUMENT', "a folder's past can't be both shown and hidden")
         }
-        if (request.changes.length > 0 || request.role === 'admin' || mayLinkReadOnly !== undefined)
-          await people.catchUp(options)
+        if (request.changes.length > 0 || request.role === 'admin') await people.catchUp(options)
         const { granted, ...folders } = folderFields(request, isNew ? undefined : people.user(name))
         const createdFolders = await checkFolders(namespace, granted, options)
         const password = request.newPassword ? newPassword() : request.password
@@ -176,13 +175,8 @@ export function accessService(
           ...(request.role !== '' && { role: request.role }),
           ...(displayName !== undefined && { displayName: displayName.trim().normalize() }),
           ...folders,
-          // A command that members of 0.4.0 apply must not have this field.
-          ...(mayLinkReadOnly !== undefined &&
-            mayLinkReadOnly !== (people.user(name)?.mayLinkReadOnly ?? false) && {
-              mayLinkReadOnly,
-            }),
-          // Below feature level 4 the past is visible anyway, and older members would not audit it.
-          ...(showPast.length > 0 && people.canHidePast() && { showPast }),
+          ...(mayLinkReadOnly !== undefined && { mayLinkReadOnly }),
+          ...(showPast.length > 0 && { showPast }),
           ...(hidePast.length > 0 && { hidePast }),
           ...(password !== '' && {
             password: await hashPassword(password),
@@ -464,7 +458,7 @@ function roleFor(
 
 /**
  * Converts the folders of a request to the fields of a `setUser` command. The command always has
- * the complete lists too, because members that run 0.3.0 ignore its `changes`.
+ * the complete lists too, because the audit log records them.
  *
  * @returns those fields, and as `granted`, the paths that the request gives access to
  * @throws INVALID_ARGUMENT if the changes are incomplete or remove the user's last folder

@@ -12,7 +12,6 @@ import {
   type Getter,
   groupHolder,
   policiesOf,
-  readFeatureLevel,
   regularHolders,
   sparesAmong,
 } from '../../metadata/index.js'
@@ -24,9 +23,6 @@ import { type Headroom, Receivers } from './receivers.js'
 import { spareSlices, spareTakers } from './spare-plan.js'
 
 type ExtentLike = Pick<ExtentGroup, 'holders' | 'needed' | 'policies' | 'sizeBytes'>
-
-/** Minimum feature level at which spares can hold erasure-coded slices. */
-const SPARE_SLICES_LEVEL = 2
 
 export interface PlanningInput {
   members: ReadonlyMap<string, CopyMember>
@@ -90,7 +86,6 @@ export function nextPlacements(
   }
   const extras = new Receivers(partTime, groups, { shards: 1, needed: 1 })
   const allTakers = spareTakers(groups, members)
-  const hasSpareSlices = allTakers.length > 0 && readFeatureLevel(state) >= SPARE_SLICES_LEVEL
   const better = (
     { holders, needed, policies, sizeBytes }: ExtentLike,
     key: number,
@@ -126,7 +121,7 @@ export function nextPlacements(
       },
     }
     const next = betterSliceHolders(slices, input, key)
-    const spares = spareSlices(holders, { members, takers: hasSpareSlices ? open : [] })
+    const spares = spareSlices(holders, { members, takers: open })
     if (next === undefined && spares.join() === sparesAmong(holders).join()) return undefined
     return {
       holders: next ?? slices.map(({ peerId }) => peerId),

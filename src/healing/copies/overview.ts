@@ -30,7 +30,7 @@ export interface ExtentOverviewComponents extends WorkerComponents {
   clock: Pick<Clock, 'now' | 'monotonicMs'>
 }
 
-/** Versions up to 0.4.0 save an index without dead bytes as `extents`, and can't read this one. */
+/** The key `extents` may still hold an index in an earlier format, without dead bytes. */
 const KEY = 'extents-2'
 const READ_KEY = 'extents-read'
 /**

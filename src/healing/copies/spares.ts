@@ -30,7 +30,6 @@ import {
   machineOf,
   type NodeRecord,
   PREFIX,
-  readFeatureLevel,
 } from '../../metadata/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { CopyMember } from './members.js'
@@ -65,8 +64,6 @@ export interface SparesComponents extends WorkerComponents {
   clock: Clock
 }
 
-/** Minimum feature level that supports the `noteSpareCopy` command. */
-const LEVEL = 2
 /**
  * Prefixes of the state keys whose changes make a spare refresh its completeness timestamp. The
  * timestamp itself is not stored under any of them.
@@ -286,7 +283,6 @@ export class Spares extends WorkerPart implements Part {
     const atMs = clock.now()
     const view = await metadata.read(options)
     const { index } = overview
-    if (readFeatureLevel(view) < LEVEL) return undefined
     if (index === undefined) return CHECK_MS
     if (this.#awaited === undefined) {
       const isMissing = (group: ExtentGroup) => !isCompleteOn(group, peerId)

@@ -66,7 +66,7 @@ export class AlertTurns {
     })
     return {
       problems,
-      turnMs: (problem) => this.#turnMs(problem),
+      turnMs: this.#turnMs(),
       holdMs: this.#recoveryDelay(),
       hardwareOf: (problem) => this.#components.labels?.of(problem),
       isRaisedElsewhere: (id) => claims.includes(claimOf(id)),
@@ -94,15 +94,9 @@ export class AlertTurns {
     }
   }
 
-  #turnMs({ origin, place, id }: Problem): number {
-    const { cluster, records, reports } = this.#components
+  #turnMs(): number {
+    const { cluster, records } = this.#components
     const { leader } = cluster.brief()
-    const ofLeader = leader === undefined ? undefined : reports.of(leader)
-    // A leader of version 0.3.0 sends the alerts that it knows itself, and passes on no claims.
-    if (ofLeader !== undefined && ofLeader.health === undefined) {
-      const isOwn = origin !== 'drive' && place?.machine === this.#peerId
-      return isOwn && !/^(disk|full)\//.test(id) ? 0 : NEVER
-    }
     const rank = ({ peerId, machine, kind }: NodeRecord) =>
       machine !== undefined ? 3 : peerId === leader ? 0 : kind === 'part-time' ? 2 : 1
     const order = records()

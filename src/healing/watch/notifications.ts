@@ -40,8 +40,8 @@ export interface Notification extends RaisedAlert {
 export interface Situation {
   /** All current problems, including superseded ones. */
   problems: readonly Problem[]
-  /** Returns how long this member waits for those before it, in milliseconds. May be infinite. */
-  turnMs(problem: Problem): number
+  /** How long this member waits for those before it, in milliseconds. */
+  turnMs: number
   /** Returns how long a problem must have lasted before its delay even begins. May be infinite. */
   holdMs(problem: Problem): number
   isRaisedElsewhere(id: string): boolean
@@ -119,14 +119,14 @@ export class Notifications {
       (problem) =>
         isListed(problem) &&
         nowMs - (this.#seen.get(problem.id)?.firstMs ?? nowMs) >= holdMs(problem) &&
-        problem.delayMs + turnMs(problem) !== NEVER &&
+        problem.delayMs !== NEVER &&
         (this.#hasWorsened(problem, nowMs) ||
           !(claimed.has(problem.id) || isRaisedElsewhere(problem.id))),
     )
     const causes = unsent.filter((problem) => !unsent.some((other) => follows(problem, other)))
     this.#track(problems, causes, nowMs)
     const due = causes.find(
-      (problem) => nowMs - this.#seen.get(problem.id)!.sinceMs >= problem.delayMs + turnMs(problem),
+      (problem) => nowMs - this.#seen.get(problem.id)!.sinceMs >= problem.delayMs + turnMs,
     )
     if (due !== undefined) {
       const { origin, place, count } = due
@@ -163,7 +163,7 @@ export class Notifications {
     if (severity === 'critical' && alert.level === 'warning') return true
     if (PROBLEM_KINDS.get(code)?.worseThan.includes(alert.code)) return true
     if (code !== alert.code || count === 0) return false
-    // Version 0.4.0 neither saved nor reported the count.
+    // A stored notification may have no count.
     raised.count ||= count
     const quietMs = Math.min(DAY_MS, REPEAT.firstMs * REPEAT.factor ** repeats)
     return count >= 2 * raised.count && nowMs - (this.#raisedAtMs.get(id) ?? -DAY_MS) >= quietMs

@@ -88,9 +88,8 @@ export class ProblemList extends WorkerPart implements Part {
       const report = this.#reportOf(member)
       if (report?.health?.omitted === 0) return []
       const about = { member, name: memberTitle(records, machine) }
-      if (report === undefined)
+      if (report?.health === undefined)
         return [{ code: 'member-unknown', ...about, title: memberTitle(records, member) }]
-      if (report.health === undefined) return [{ code: 'member-unsupported', ...about }]
       return [{ code: 'problems-omitted', ...about, count: report.health.omitted }]
     })
   }

@@ -7,7 +7,7 @@ import type { CommandOf, ResultOf } from '../commands/index.js'
 import { CLUSTER_KEY, readCluster } from '../members/index.js'
 import { publicAccessKey, s3BucketName } from '../namespace/index.js'
 import type { CurrentReplica } from '../replica/index.js'
-import { type Credential, PREFIX, usableFeatureLevel } from '../state-machine/index.js'
+import { type Credential, PREFIX } from '../state-machine/index.js'
 import {
   type ACCESS_COMMANDS,
   type AccessToken,
@@ -33,9 +33,6 @@ export interface AccessDirectoryComponents {
   metadata: Metadata
   current: CurrentReplica
 }
-
-/** The feature level from which a new permission hides the past of its folder. */
-const HIDDEN_PAST_LEVEL = 4
 
 const SUBJECTS = [PREFIX.users, PREFIX.tokens, PREFIX.logins, PREFIX.s3Keys, CLUSTER_KEY]
 
@@ -89,11 +86,6 @@ export class AccessDirectory {
     const key = credentialKey({ kind: 'user', id: name })
     const grants = replica && grantsOrPaths(replica.machine, key)
     return grants ? pathsWithPast(grants) : paths
-  }
-
-  /** Checks whether all members support permissions that hide the past of their folders. */
-  canHidePast(): boolean {
-    return usableFeatureLevel(this.#components.current.replica) >= HIDDEN_PAST_LEVEL
   }
 
   /** Returns the earlier paths of the folder or file that a token has at `path`, oldest first. */

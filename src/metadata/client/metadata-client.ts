@@ -42,7 +42,7 @@ import {
   handlerOf,
   isAudited,
   type ResultOf,
-  type WireCommand,
+  versionAt,
 } from '../commands/index.js'
 import {
   type Actor,
@@ -52,11 +52,9 @@ import {
   checkKnownLevel,
   decodeOutcome,
   decodeProposal,
-  ERROR_KINDS_LEVEL,
   encodeCaller,
   encodeEntry,
   encodeProposal,
-  FIRST_LEVEL,
   type KeyText,
   type MetadataMachine,
   NO_ACTOR,
@@ -64,9 +62,8 @@ import {
   type ProposeTarget,
   programLevel,
   raiseLevel,
-  readFeatureLevel,
-  requiredLevel,
   type View,
+  WRITABLE_LEVEL,
 } from '../state-machine/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
 import { lostLogError } from './lost-log.js'
@@ -105,8 +102,8 @@ export interface MetadataClientComponents {
    * @default the level that this version of dps-node supports
    */
   level?(): number
-  /** Checks a command before it is proposed. If it rejects, the command fails with that error. */
-  precheck?(command: Command, options: AbortOptions): Promise<void> | undefined
+  /** Raises a level below `WRITABLE_LEVEL`, or rejects with the reason why it can't be raised. */
+  makeWritable?(options: AbortOptions): Promise<void>
   /** Returns the details that error messages include while the cluster has no leader. */
   quorumLoss?(): QuorumLoss
 }
@@ -377,10 +374,9 @@ export class MetadataClient implements Part, ProposalReceiver {
     options: ExecuteOptions = {},
   ): Promise<ResultOf<C['type']>> {
     const clusterId = options.clusterId ?? this.#replica?.clusterId
-    let encoded = encodeCommand(command)
-    if (requiredLevel(encoded) > FIRST_LEVEL) encoded = await this.#encodeForAll(command, options)
-    const checked = this.#components.precheck?.(command, options)
-    if (checked !== undefined) await checked
+    if (versionAt(command, this.#level()) === undefined) await this.#catchUpLevel(command, options)
+    const level = this.#level()
+    const encoded = encodeCommand(command, level)
     const deadline = this.#deadline(options)
     try {
       // This loop is deliberately not split into several functions, because every additional
@@ -393,8 +389,7 @@ export class MetadataClient implements Part, ProposalReceiver {
           const sent = new PendingCommand(encoded, session.id, seq)
           sent.clusterId = clusterId
           sent.ids = options
-          const state = this.#replica?.machine
-          sent.storesErrorKinds = !!state && readFeatureLevel(state) >= ERROR_KINDS_LEVEL
+          sent.storesErrorKinds = level >= WRITABLE_LEVEL
           sent.caller = options.caller && encodeCaller(options.caller)
           // The leader fills in the peer id.
           if (isAudited(command.type))
@@ -435,16 +430,16 @@ export class MetadataClient implements Part, ProposalReceiver {
     }
   }
 
-  /**
-   * Encodes a command in a version that all members understand.
-   *
-   * @throws FAILED_PRECONDITION if some members are too old for the command
-   */
-  async #encodeForAll(command: Command, options: ExecuteOptions): Promise<WireCommand> {
-    const { level = programLevel } = this.#components
+  #level(): number {
+    return this.#components.level?.() ?? programLevel()
+  }
+
+  /** Tries to reach a feature level that allows the command. */
+  async #catchUpLevel(command: Command, options: ExecuteOptions): Promise<void> {
     // The local state may be behind, especially if this node has just joined the cluster.
-    if (level() < programLevel()) await this.read(options)
-    return encodeCommand(command, level())
+    await this.read(options)
+    if (this.#level() < WRITABLE_LEVEL && versionAt(command, this.#level()) === undefined)
+      await this.#components.makeWritable?.(options)
   }
 
   #deadline(

@@ -76,6 +76,7 @@ import type { ClockDeviation, TimeDoubt } from '../time/index.js'
 import { mayManage } from '../users/index.js'
 import { folderVaultsOf } from '../vaults/index.js'
 import { type FormerState, unreviewedStates } from './kept-states.js'
+import { LevelRaiser } from './level-raiser.js'
 import { checkMajorityWithout } from './majority.js'
 import { MemberServer } from './member-server.js'
 import { ClusterMembership, type ClusterMembershipComponents } from './membership.js'
@@ -194,6 +195,8 @@ export class Cluster implements Part {
   readonly #moves: ClusterMoves
   /** Handles requests on `/dps/cluster`. */
   readonly server: MemberServer
+  /** Raises the cluster's feature level. */
+  readonly levels: LevelRaiser
 
   constructor(components: ClusterComponents, init: ClusterInit) {
     const log = components.log.child({ component: 'cluster', service_id: this.serviceId })
@@ -244,9 +247,15 @@ export class Cluster implements Part {
     )
     const moves = this.#moves
     const resume = async (options: AbortOptions) => void (await moves.resume(options))
+    this.levels = new LevelRaiser({
+      membership,
+      metadata: components.metadata,
+      client: this.#client,
+    })
     this.#upkeep = new ClusterUpkeep(
       {
         ...shared,
+        levels: this.levels,
         resume,
         rejoin: (options) => moves.rejoin(options),
         isMoving: () => moves.isMoving,
@@ -381,11 +390,12 @@ export class Cluster implements Part {
     return replicaFailureOf(this.#membership)
   }
 
-  /** Returns the facts about the replica and the clocks, without contacting other members. */
+  /** Returns the facts about the replica, its level and the clocks, from memory. */
   facts(): Fact[] {
     const { quorumLoss, clockDeviations, timeDoubt } = this.#components
     return [
       ...replicaFacts(this.#membership, quorumLoss),
+      ...this.levels.facts(),
       ...clockFacts(this.#membership, clockDeviations?.() ?? [], timeDoubt?.()),
     ]
   }

@@ -76,8 +76,8 @@ export interface Membership {
    */
   started: boolean
   /**
-   * Set while files from the previous membership still have to be imported. Release 0.3.0 sets
-   * `after` to import only the files written after that log index.
+   * Set while files from the previous membership still have to be imported. If a stored
+   * record has `after`, only the files written after that log index are imported.
    */
   pendingImport?: { from: string; under: string; after?: number }
 }

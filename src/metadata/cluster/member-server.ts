@@ -21,7 +21,7 @@ import {
   runsOnOneMachine,
   type StandingQuery,
 } from '../members/index.js'
-import { programLevel, readFeatureLevel } from '../state-machine/index.js'
+import { programLevel, readFeatureLevel, WRITABLE_LEVEL } from '../state-machine/index.js'
 import { mayManage } from '../users/index.js'
 import { listVaults } from '../vaults/index.js'
 import { JoinRateLimiter } from './gate.js'
@@ -117,7 +117,7 @@ export class MemberServer {
     const cluster = readCluster(view)
     if (cluster === undefined)
       throw new DpsError('UNAVAILABLE', 'the cluster is still being created')
-    if (application.level < readFeatureLevel(view)) {
+    if (application.level < Math.max(WRITABLE_LEVEL, readFeatureLevel(view))) {
       throw new DpsError(
         'FAILED_PRECONDITION',
         'the members of this cluster run a newer version of dps-node than the joining node',
@@ -253,8 +253,7 @@ export class MemberServer {
       return encodeStanding({ member, members: member ? members.addresses() : [], invitation })
     }
     const isPredecessor = membership.lineage.at(-2) === asked.clusterId
-    // `member` stays true, because a peer that runs release 0.2.0 would otherwise close its replica,
-    // which has the newer files.
+    // The peer was not removed, and must keep its replica, which has the newer files.
     return encodeStanding({
       member: true,
       members: [],

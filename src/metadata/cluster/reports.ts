@@ -17,7 +17,6 @@ import {
   type Part,
   withoutPauses,
 } from '../../base/index.js'
-import { UPDATE_MS } from '../../health/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import { peerOf } from '../../raft/index.js'
 import { CLUSTER_METHOD, type ClusterCall, type ClusterNetwork } from '../client/index.js'
@@ -85,16 +84,6 @@ function isCalm(report: OwnReport): boolean {
   const { clientInRate = 0, clientOutRate = 0, peerRate = 0 } = report.machine ?? {}
   if (report.health?.problems.some(({ severity }) => severity === 'critical')) return false
   return report.complete && !isNearlyFull(report) && clientInRate + clientOutRate + peerRate === 0
-}
-
-/**
- * Prepares a report for a member of version 0.3.0, which sends an alert as soon as it sees a newer
- * version. It learns the version only after the time that an update may take.
- */
-function forOlderMember(report: NodeReport): NodeReport {
-  const { health, machine } = report
-  if (health === undefined || machine === undefined || machine.uptimeMs >= UPDATE_MS) return report
-  return { ...report, machine: { ...machine, version: '' } }
 }
 
 /**
@@ -235,8 +224,7 @@ export class NodeReports implements Part {
     if (this.#own?.lost !== undefined) await this.renewOwn()
     const self = this.#latest.get(this.#peerId)
     if (self !== undefined) self.report = { ...self.report, health: this.health() }
-    const all = this.#all()
-    return { payload: encodeReports(own.health === undefined ? all.map(forOlderMember) : all) }
+    return { payload: encodeReports(this.#all()) }
   }
 
   /**
@@ -345,8 +333,7 @@ export class NodeReports implements Part {
   async #exchange(to: string, clusterId: string, report: NodeReport, signal: AbortSignal) {
     const { network } = this.#components
     if (to === this.#peerId || network === undefined) return
-    const isOlder = this.#latest.has(to) && this.of(to)?.health === undefined
-    const payload = encodeReportRequest(clusterId, isOlder ? forOlderMember(report) : report)
+    const payload = encodeReportRequest(clusterId, report)
     const options = { signal, timeoutMs: TIMEOUT_MS }
     const answer = await network.call(to, CLUSTER_METHOD.report, payload, options)
     for (const each of decodeReports(answer))
@@ -359,11 +346,7 @@ export class NodeReports implements Part {
     const atMs = this.#components.clock.monotonicMs() - report.ageMs
     if (report.complete && atMs >= this.#startedMs) this.#complete.add(report.peerId)
     const known = this.#latest.get(report.peerId)
-    if (known !== undefined && !isDirect) {
-      // A leader of version 0.3.0 drops the problems from the reports that it passes on.
-      const isStripped = known.report.health !== undefined && report.health === undefined
-      if (known.atMs + (isStripped ? CURRENT_MS : 0) > atMs) return
-    }
+    if (known !== undefined && !isDirect && known.atMs > atMs) return
     if (report.ageMs < CURRENT_MS && !isCalm(report)) this.noteChange()
     if (this.#isKnown(report.peerId)) this.#latest.set(report.peerId, { report, atMs })
   }

@@ -16,7 +16,8 @@ import { peerOf } from '../../raft/index.js'
 import type { ClusterNetwork, MemberClient, MetadataClient } from '../client/index.js'
 import { readCluster } from '../members/index.js'
 import type { Replica } from '../replica/index.js'
-import { programLevel, readFeatureLevel } from '../state-machine/index.js'
+import { programLevel, WRITABLE_LEVEL } from '../state-machine/index.js'
+import type { LevelRaiser } from './level-raiser.js'
 import type { ClusterMembership } from './membership.js'
 
 export interface UpkeepComponents extends WorkerComponents {
@@ -24,6 +25,7 @@ export interface UpkeepComponents extends WorkerComponents {
   metadata: Pick<MetadataClient, 'execute'>
   network: ClusterNetwork | undefined
   client: MemberClient | undefined
+  levels: Pick<LevelRaiser, 'level' | 'raise'>
   /** Resumes an import that a join left unfinished. */
   resume(options: AbortOptions): Promise<void>
   /** Moves this node to the cluster that has superseded its own. */
@@ -51,7 +53,7 @@ export interface UpkeepInit {
 
 /** Interval between routine checks, which detect changes to this machine's addresses and name. */
 const POLL_MS = 30_000
-/** Interval at which the leader checks whether all members have been updated. */
+/** Interval at which a member checks whether all members have been updated. */
 const LEVEL_MS = 5_000
 /** Delay before the next check while there is no leader, or after a failure. */
 const RETRY_MS = 2_000
@@ -64,7 +66,7 @@ const COMMAND_TIMEOUT_MS = 10_000
 
 /**
  * Background task that keeps this node's record current, detects that the node was removed or
- * superseded, and, on the leader, raises the feature level.
+ * superseded, and raises the feature level.
  */
 export class ClusterUpkeep extends WorkerPart implements Part {
   readonly serviceId = 'cluster-upkeep'
@@ -111,8 +113,8 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     const { membership } = this.#components
     const status = membership.status()
     if (status?.leader === undefined) return RETRY_MS
-    const isBehind = status.role === 'leader' && featureLevelOf(membership) < programLevel()
-    return isBehind ? LEVEL_MS : this.#silentMembers().length > 0 ? LEADERLESS_MS : POLL_MS
+    if (this.#shouldRaiseLevel()) return LEVEL_MS
+    return this.#silentMembers().length > 0 ? LEADERLESS_MS : POLL_MS
   }
 
   async #runOnce(signal: AbortSignal): Promise<void> {
@@ -126,10 +128,8 @@ export class ClusterUpkeep extends WorkerPart implements Part {
     if (await this.#checkRemoved(signal)) return
     if (status.leader === undefined) return
     if (await this.#checkSuperseded(this.#silentMembers(), signal)) return
-    if (status.role === 'leader') {
-      const isNew = await this.#createCluster(signal)
-      if (isNew || !this.#init.lazy) await this.#raiseLevel(signal)
-    }
+    const isNew = status.role === 'leader' && (await this.#createCluster(signal))
+    if (isNew || this.#shouldRaiseLevel()) await this.#components.levels.raise({ signal })
     await this.#describe(signal)
     await this.#reportMacs(signal)
     if (status.role === 'leader') await this.#setMode(signal)
@@ -187,26 +187,16 @@ export class ClusterUpkeep extends WorkerPart implements Part {
   }
 
   /**
-   * Raises the feature level, which enables new commands, as soon as all members support it. A CLI
-   * command that runs without a node raises it only for a new drive, because merely listing a drive
-   * with a newer program must not lock out the version that normally serves it.
+   * Checks whether this member should try to raise the feature level. While the drive is read-only,
+   * every member does, so that each can report which machines it waits for. Otherwise only a
+   * running leader does, because merely listing a drive with a newer program must not lock out the
+   * version that normally serves it.
    */
-  async #raiseLevel(signal: AbortSignal): Promise<void> {
-    const { membership, metadata, client } = this.#components
-    const current = featureLevelOf(membership)
-    if (current >= programLevel()) return
-    const { clusterId } = membership.current
-    const levels = await Promise.all(
-      membership.members.others().map(async (peerId) => {
-        const probe = await client?.probe(peerId, clusterId, { signal }).catch(() => undefined)
-        // A member that doesn't respond may be running an old version.
-        return probe?.level ?? 0
-      }),
-    )
-    signal.throwIfAborted()
-    const level = Math.min(programLevel(), ...levels)
-    if (level <= current) return
-    await metadata.execute({ type: 'raiseLevel', level }, { signal, timeoutMs: COMMAND_TIMEOUT_MS })
+  #shouldRaiseLevel(): boolean {
+    const { membership, levels } = this.#components
+    if (levels.level < WRITABLE_LEVEL) return true
+    const isLeader = membership.status()?.role === 'leader'
+    return isLeader && !this.#init.lazy && levels.level < programLevel()
   }
 
   /**
@@ -377,11 +367,4 @@ export class ClusterUpkeep extends WorkerPart implements Part {
 
 function incarnationOf(nodeId: string): number {
   return Number(nodeId.slice(nodeId.lastIndexOf(':') + 1))
-}
-
-/**
- * Returns the feature level recorded in the state, or this program's level if there is no replica.
- */
-function featureLevelOf({ replica }: ClusterMembership): number {
-  return replica === undefined ? programLevel() : readFeatureLevel(replica.machine)
 }

@@ -17,5 +17,6 @@ export {
   handlerOf,
   isAudited,
   type ResultOf,
+  versionAt,
   type WireCommand,
 } from './table.js'

@@ -2,8 +2,14 @@
 import { DpsError } from '../../base/index.js'
 import type { BringBack } from '../../wire/state/types.js'
 import { recordAuditEvent } from '../audit/index.js'
-import { type AnyHandler, programLevel, requiredLevel } from '../state-machine/index.js'
+import {
+  type AnyHandler,
+  programLevel,
+  requiredLevel,
+  WRITABLE_LEVEL,
+} from '../state-machine/index.js'
 import { checkedRights, followChanges } from '../users/index.js'
+import { AT_EVERY_LEVEL } from './at-every-level.js'
 import { COMMANDS, type Command, type CommandType, type ResultOf } from './handlers.js'
 
 export { COMMANDS, type Command, type CommandOf, type ResultOf } from './handlers.js'
@@ -82,17 +88,30 @@ export interface WireCommand {
 }
 
 /**
+ * Returns the newest version of a command that may be proposed at a feature level, or undefined if
+ * the command has to wait for a higher level.
+ */
+export function versionAt(command: Command, level: number): number | undefined {
+  if (level < WRITABLE_LEVEL && !AT_EVERY_LEVEL.has(command.type)) return undefined
+  const { tag, version: newest = 1, leastVersion } = byType.get(command.type)!
+  if (level >= programLevel()) return newest
+  const least = leastVersion?.(command) ?? newest
+  for (let version = newest; version >= least; version--) {
+    if (requiredLevel({ tag, version }) <= level) return version
+  }
+  return undefined
+}
+
+/**
  * Encodes a command in the newest version that all members support.
  *
  * @param level the feature level of the cluster
  * @throws FAILED_PRECONDITION if some members are too old for the command
  */
 export function encodeCommand(command: Command, level = programLevel()): WireCommand {
-  const { tag, version: newest = 1, leastVersion, encode } = byType.get(command.type)!
-  const least = leastVersion?.(command) ?? newest
-  for (let version = newest; version >= least; version--) {
-    if (requiredLevel({ tag, version }) <= level) return { tag, version, body: encode(command) }
-  }
+  const { tag, encode } = byType.get(command.type)!
+  const version = versionAt(command, level)
+  if (version !== undefined) return { tag, version, body: encode(command) }
   throw new DpsError(
     'FAILED_PRECONDITION',
     "some members of the cluster run an older version of dps-node that doesn't support this",

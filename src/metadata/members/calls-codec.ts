@@ -508,7 +508,6 @@ export interface NodeReport {
   isRestoring?: boolean | undefined
   /** True if the member writes a vault that may still have files that are on no member. */
   mayRecall?: boolean | undefined
-  /** Undefined if the member, or the leader that passed the report on, runs version 0.3.0. */
   health?: HealthReport | undefined
 }
 

@@ -137,8 +137,8 @@ export class FolderScope {
   readonly #earlier = new Map<Folders, FolderScope>()
   /**
    * Whether the caller has any read-only folders. If not, commands must skip the read-only checks,
-   * because their lookups count towards the work limit and could make the result differ from that
-   * on a member running 0.2.0.
+   * because their lookups count towards the work limit and could change the result of a command
+   * that was logged at feature level 1.
    */
   readonly hasReadOnlyFolders: boolean
 

@@ -8,8 +8,8 @@
  *
  * Invariants:
  *
- * - There is no gap between the snapshot, the segments and the log. If a gap appears, after an
- *   update from 0.2.0 or after installing a snapshot from the leader, a new snapshot is written
+ * - There is no gap between the snapshot, the segments and the log. If there is no snapshot yet, or
+ *   a gap appears after installing a snapshot from the leader, a new snapshot is written
  *   immediately, and {@link StateCheckpoint.problem} reports any failure to do so.
  * - A file is deleted only after its replacement has been read back and the state's tables have
  *   then been found intact. If the disk has no space for both, the old files are deleted first,

@@ -83,7 +83,8 @@ export interface CommandDefinition<T extends string, C, R> {
   readonly version?: number
   /**
    * Returns the lowest version that can express the given command. While some members run an older
-   * release, the command is proposed in a version that all of them support.
+   * release, the command is proposed in a version that all of them support. A new version of a
+   * command needs this, so that its existing uses keep working during a rolling update.
    *
    * @default `version`, so the command is unavailable until all members have been updated
    */

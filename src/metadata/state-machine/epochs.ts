@@ -186,7 +186,7 @@ export function lastCommonIndex(
     const [a, b] = epochsAt(first)
     if (a === undefined || b === undefined || nameOf(a) !== nameOf(b)) break
     const ends = [a.last || views[0].appliedIndex, b.last || views[1].appliedIndex]
-    // A resumed virtual machine snapshot continues its epoch, as did a recovery by release 0.3.0.
+    // A resumed virtual machine snapshot continues its epoch, as does a recovery in an old log.
     const [ofA, ofB] = views.map(latestRollback) as [SetBack, SetBack]
     const isForkedWithin =
       ofA.id !== ofB.id && [ofA, ofB].some(({ index }, at) => index > a.first && index <= ends[at]!)

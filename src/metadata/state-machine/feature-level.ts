@@ -3,8 +3,8 @@
  *
  * Members may run different versions of dps-node, and a member has to stop when it encounters a
  * command that it doesn't know. A new command may therefore enter the log only once all members
- * support it. The leader asks the members for their levels and raises the level in the state to the
- * lowest of them (`cluster/upkeep.ts`). The level never decreases.
+ * support it. The level in the state is raised to the lowest level of the members
+ * (`cluster/level-raiser.ts`), and never decreases.
  */
 
 import { DpsError } from '../../base/index.js'
@@ -60,8 +60,12 @@ export const RELEASES: Release[] = [
 /** The feature level of a new cluster, which every program supports. */
 export const FIRST_LEVEL = 1
 
-/** The feature level from which results store the kinds of errors instead of their texts. */
-export const ERROR_KINDS_LEVEL = 3
+/**
+ * The lowest feature level at which this program writes. A drive below it serves reads, and runs
+ * only the commands in `commands/at-every-level.ts` until its level is raised. No other code
+ * therefore needs a fallback for a lower level.
+ */
+export const WRITABLE_LEVEL = 4
 
 /** Returns the highest feature level that this program supports. */
 export function programLevel(): number {
@@ -89,7 +93,7 @@ export function readFeatureLevel(view: Getter): number {
 
 /**
  * Returns the highest feature level at which this node may propose commands. A single-node cluster
- * may use everything that its program supports.
+ * that accepts writes may use everything that its program supports.
  *
  * @param replica the open replica. Without one, only the first level is usable
  */
@@ -98,7 +102,8 @@ export function usableFeatureLevel(
 ): number {
   if (replica === undefined) return FIRST_LEVEL
   const { voters, learners } = replica.machine.mark.configuration
-  return voters.length + learners.length === 1 ? programLevel() : readFeatureLevel(replica.machine)
+  const level = readFeatureLevel(replica.machine)
+  return level >= WRITABLE_LEVEL && voters.length + learners.length === 1 ? programLevel() : level
 }
 
 /**

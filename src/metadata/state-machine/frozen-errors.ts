@@ -3,7 +3,7 @@
  *
  * Below feature level 3, results store the English texts of errors. A result that is too large
  * makes its whole command fail, so the length of a text can decide whether a command applies. These
- * are the texts of version 0.2.0, which replaying old logs and running beside old members require.
+ * are the texts of feature level 1, which replaying old logs requires.
  */
 import { posixWord } from '../../base/index.js'
 import type { StateError, StateErrorKind } from './state-errors.js'
@@ -177,7 +177,7 @@ const FROZEN: Partial<Record<StateErrorKind, (...args: string[]) => Texts>> = {
   wrongSize: (actual, expected) => [`the content has ${actual} bytes, not ${expected}`],
 }
 
-/** Returns the message and hint that version 0.2.0 has for an error. */
+/** Returns the message and hint that feature level 1 has for an error. */
 export function frozenTexts({ kind, args, message, hint = '' }: StateError): Texts {
   return FROZEN[kind]?.(...args) ?? [message, hint]
 }

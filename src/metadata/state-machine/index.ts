@@ -47,14 +47,13 @@ export {
 } from './epochs.js'
 export {
   checkKnownLevel,
-  ERROR_KINDS_LEVEL,
-  FIRST_LEVEL,
   LEVEL_KEY,
   programLevel,
   raiseLevel,
   readFeatureLevel,
   requiredLevel,
   usableFeatureLevel,
+  WRITABLE_LEVEL,
 } from './feature-level.js'
 export { type Change, ChangeFeed, type FeedPage, type FeedPosition } from './feed.js'
 export {

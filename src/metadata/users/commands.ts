@@ -105,10 +105,6 @@ const setUser = defineCommand({
   tag: 140,
   request: wire.SetUser,
   version: 4,
-  leastVersion: ({ readOnlyPaths, displayName, mayLinkReadOnly, hidePast }) => {
-    if (mayLinkReadOnly !== undefined || hidePast?.length) return 4
-    return displayName !== undefined ? 3 : readOnlyPaths?.length ? 2 : 1
-  },
   check: ({ name, paths, password, passkey, displayName }) => {
     checkName(name)
     if (displayName !== undefined) checkDisplayName(displayName)
@@ -222,7 +218,6 @@ const createToken = defineCommand({
   request: wire.CreateToken,
   result: wire.TokenTimes,
   version: 2,
-  leastVersion: () => 1,
   check: ({ id, parent, password, label, paths, user, ttlMs }) => {
     checkTokenId(id)
     if (parent !== '') checkTokenId(parent)

@@ -11,7 +11,6 @@ const createS3Key = defineCommand({
   tag: 160,
   request: wire.CreateS3Key,
   version: 3,
-  leastVersion: ({ user }) => (user ? 2 : 1),
   audit: ({ id, path, readOnly, user }) => ({
     subject: withValues(user ? `${id} of ${user}` : id, [readOnly ? 'reader' : 'writer']),
     path,

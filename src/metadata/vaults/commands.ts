@@ -2,7 +2,7 @@
 
 import { DAY_MS, DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
-import type { ContentRecord, VaultRecord, VaultState } from '../../wire/state/types.js'
+import type { ContentRecord, VaultRecord } from '../../wire/state/types.js'
 import {
   COMMAND_EXTENTS_MAX,
   coldRuleOf,
@@ -70,7 +70,6 @@ const putVault = defineCommand({
   tag: 220,
   request: wire.PutVault,
   version: 2,
-  leastVersion: ({ settings, state }) => (settings.excludedPaths?.length ? 2 : versionFor(state)),
   audit: ({ name, formerId, settings }) => {
     const { location, endpoint, paths, excludedPaths = [], isOverflow } = settings
     const folders = [...paths, ...excludedPaths.map((path) => `except ${path}`)]
@@ -163,7 +162,6 @@ const noteVault = defineCommand({
   tag: 223,
   request: wire.NoteVault,
   version: 2,
-  leastVersion: ({ state }) => versionFor(state),
   audit: null,
   apply: ({ view }, command) => {
     const vault = vaultInTurn(view, command)
@@ -204,7 +202,6 @@ const coolContents = contentCommand({
   request: wire.CoolContents,
   result: wire.CoolContentsResult,
   version: 2,
-  leastVersion: ({ checkedIndex }) => (checkedIndex === undefined ? 1 : 2),
   audit: null,
   apply: (tx, command, { timeMs, confirmedMs = timeMs }) => {
     const { name, settings } = vaultInTurn(tx.view, command)
@@ -312,15 +309,6 @@ export function vaultInTurn(
   const vault = listVaults(state).find((each) => each.id === id)
   if (vault?.turn === turn) return vault
   throw changedMeanwhile()
-}
-
-/**
- * Returns the lowest command version of `putVault` and `noteVault` that can carry this vault state.
- * Release 0.2 would drop the newer fields.
- */
-function versionFor(state: VaultState | undefined): number {
-  const lists = [state?.nestedVaults, state?.newest?.excludedPaths, state?.complete?.excludedPaths]
-  return lists.some((list) => list?.length) ? 2 : 1
 }
 
 function changedMeanwhile(): DpsError {

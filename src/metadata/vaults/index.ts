@@ -34,6 +34,5 @@ export {
 export {
   canExclude,
   coversAllFiles,
-  EXCLUSIONS_LEVEL,
 } from './scope.js'
 export { addTraffic, NO_TRAFFIC, trafficOf } from './traffic.js'

@@ -2,12 +2,6 @@
 import { isInVaultScope, type VaultScope } from '../../base/index.js'
 
 /**
- * The minimum feature level at which the state and vault snapshots may record excluded folders and
- * nested vaults.
- */
-export const EXCLUSIONS_LEVEL = 2
-
-/**
  * Checks whether `folder` can be excluded from a backup: it is currently included, and it is not
  * itself one of the scope's `paths`.
  */

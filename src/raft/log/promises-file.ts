@@ -28,7 +28,7 @@
  *
  * A third slot, at offset 8192, records the last entry of the log. It is written after each batch
  * but not synced, so it may be stale after a power loss. It is only used if its sequence number
- * matches that of the valid slot. Version 0.2.0 ignores it.
+ * matches that of the valid slot.
  */
 import { type FileHandle, open } from 'node:fs/promises'
 import { dirname } from 'node:path'

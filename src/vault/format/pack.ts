@@ -48,11 +48,6 @@ export const TABLE_LENGTH_BYTES = 4
 /** Combined size, in bytes, of the two tags that authenticate a table and its length. */
 export const TABLE_TAGS_BYTES = 2 * TAG_BYTES
 /**
- * The feature level from which packs are written with a head, which is a second copy of the table
- * at the start.
- */
-export const PACK_HEAD_LEVEL = 2
-/**
  * Maximum decoded size of a table or a frame, in bytes. It limits the memory that a forged pack can
  * consume. Only a snapshot that lists millions of missing files comes close to this limit.
  */

@@ -48,19 +48,16 @@ import {
   checkTakesColdFiles,
   coldBytesExceed,
   coldRuleOf,
-  EXCLUSIONS_LEVEL,
   emptyVaultState,
   hasColdContents,
   isInS3,
   isVaultHealthy,
-  listNodes,
   listVaults,
   type MemberKeys,
   overflowVaultOf,
   placeOf,
   plainPath,
   type RebuildOutcome,
-  readFeatureLevel,
   retiredObjects,
   type StateClient,
   statEntry,
@@ -637,7 +634,6 @@ export class VaultSetup {
     const settings: VaultSettings = { ...before, ...Object.fromEntries(given), ...folders }
     if (view !== undefined) {
       const excludedPaths = exclusionsOf(view, settings, before.excludedPaths ?? [])
-      if (excludedPaths.length > 0) await checkMayExclude(view)
       Object.assign(settings, { excludedPaths })
     }
     checkSettings(settings)
@@ -743,22 +739,6 @@ function exclusionsOf(
     }
   }
   return all.filter((path) => !all.some((other) => other !== path && isWithin(path, other)))
-}
-
-/**
- * Checks in advance that the cluster's feature level supports exclusions. The command itself would
- * also be rejected, but by then a new key may already have been uploaded to the store.
- *
- * @throws FAILED_PRECONDITION if a member may not support exclusions yet
- */
-async function checkMayExclude(view: View): Promise<void> {
-  if (readFeatureLevel(view) >= EXCLUSIONS_LEVEL) return
-  if ((await listNodes(view)).filter(({ state }) => state !== 'removed').length <= 1) return
-  throw new DpsError(
-    'FAILED_PRECONDITION',
-    "some nodes run an older version of dps-node, which can't exclude folders from a vault",
-    { hint: 'see which nodes need an update: dps-node cluster status' },
-  )
 }
 
 async function checkIsApart(folder: string, dataDir: string): Promise<void> {

@@ -79,7 +79,6 @@ export class Packer {
   readonly #repository: Repository
   readonly #key: HistoryKey
   readonly #putOptions: () => ObjectPutOptions
-  readonly #hasHeads: boolean
   readonly #open = { data: new OpenPack(), tree: new OpenPack() }
   readonly #uploads: Promise<void>[] = []
   readonly #filledBytes = isMemoryTight() ? TIGHT_FILLED_BYTES : FILLED_BYTES
@@ -90,19 +89,8 @@ export class Packer {
    */
   #line: Limit | undefined
 
-  /**
-   * Creates a packer that encrypts its packs with `key`.
-   *
-   * @param options.hasHeads if true, each pack gets a second copy of its table at the start, so
-   *   that it is readable without its end. Requires feature level 2.
-   */
-  constructor(
-    repository: Repository,
-    key: HistoryKey,
-    putOptions: () => ObjectPutOptions,
-    { hasHeads }: { hasHeads: boolean },
-  ) {
-    this.#hasHeads = hasHeads
+  /** Creates a packer that encrypts its packs with `key`. */
+  constructor(repository: Repository, key: HistoryKey, putOptions: () => ObjectPutOptions) {
     this.#repository = repository
     this.#key = key
     this.#putOptions = putOptions
@@ -113,9 +101,7 @@ export class Packer {
    * the connection busy while the store acknowledges an upload.
    */
   concurrentPacker(): Packer {
-    const twin = new Packer(this.#repository, this.#key, this.#putOptions, {
-      hasHeads: this.#hasHeads,
-    })
+    const twin = new Packer(this.#repository, this.#key, this.#putOptions)
     twin.#uploadsMax = URGENT_UPLOADS_AT_ONCE
     twin.#line = new Limit(URGENT_PUTS_AT_ONCE)
     return twin
@@ -198,8 +184,8 @@ export class Packer {
     pack.looseBytes = 0
     while (pack.encoding.length > encodingMax) {
       const frame = await pack.encoding.shift()!
-      const tables = this.#hasHeads ? 2 : 1
-      const sizeBytes = frame.storedBytes + tables * frame.blobs.length * BLOB_ROW_BYTES
+      // Each row is stored twice: in the pack's head, and in the table at its end.
+      const sizeBytes = frame.storedBytes + 2 * frame.blobs.length * BLOB_ROW_BYTES
       if (pack.sizeBytes + sizeBytes > this.#filledBytes || pack.blobs >= PACK_BLOBS_MAX)
         await this.#endPack(kind)
       pack.frames.push(frame)
@@ -215,16 +201,14 @@ export class Packer {
     Object.assign(pack, { frames: [], sizeBytes: 0, blobs: 0 })
     const uploadsMax = isMemoryTight() ? 1 : this.#uploadsMax
     if (this.#uploads.length >= uploadsMax) await this.#uploads.shift()
-    const { plain, table } = encodePack(kind, frames, {
-      headKey: this.#hasHeads ? this.#key : undefined,
-    })
+    const { plain, table } = encodePack(kind, frames, { headKey: this.#key })
     // The upload keeps no reference to the plaintext, so that can be freed as soon as it is
     // encrypted.
     this.#uploads.push(observed(this.#upload(table, this.#sealCopies(kind, plain))))
   }
 
   #sealCopies(kind: PackKind, plain: Uint8Array[]): Promise<SealedPack[]> {
-    const seal = () => sealObject('packs', this.#key, plain, { hasHeader: this.#hasHeads })
+    const seal = () => sealObject('packs', this.#key, plain, { hasHeader: true })
     return Promise.all(Array.from({ length: PACK_COPIES[kind] }, seal))
   }
 

@@ -31,7 +31,6 @@ import {
 import {
   blockAt,
   CoveredFiles,
-  EXCLUSIONS_LEVEL,
   type FileId,
   type History,
   isInS3,
@@ -247,9 +246,7 @@ async function copyState(
     isKnown ? change : undefined,
     nested,
   )
-  // Until all members are updated, the state can't record nested vaults, and the user couldn't act
-  // on the alert.
-  const nestedVaults = readFeatureLevel(view) >= EXCLUSIONS_LEVEL ? nested.locations : []
+  const nestedVaults = nested.locations
   const newBytes = turn.doneBytes - doneBytes
   const pagesBytes = await copyPages(
     turn,
@@ -270,9 +267,7 @@ async function copyState(
   if (state.newest === undefined) await checkRestorable(turn, { block, ...scope }, { readsFiles })
   // This read also checks the fencing token. A replaced writer must not add a snapshot, because its
   // packs may have been pruned.
-  const clusterLevel = readFeatureLevel(await turn.view())
-  // A single-node cluster may exclude folders just before its feature level is raised.
-  const level = excludes ? Math.max(clusterLevel, EXCLUSIONS_LEVEL) : clusterLevel
+  const level = readFeatureLevel(await turn.view())
   await turn.checkOwner()
   const shared = { sequence: sequence + 1, ...scope, ...(isOverflow && { isOverflow }) }
   const snapshot = await packer.seal('snapshots', {
@@ -283,7 +278,7 @@ async function copyState(
     rules,
     lockMs,
     limitBytesPerSecond,
-    ...(level > 1 && { level }),
+    level,
   })
   const { name } = snapshot
   await packer.put(snapshot)

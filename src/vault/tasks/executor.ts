@@ -21,7 +21,6 @@ import {
   contentOf,
   extentWith,
   type FileId,
-  readFeatureLevel,
   retiredObjects,
   storedAs,
   type VaultState,
@@ -51,8 +50,6 @@ import { CONTENTS_AT_ONCE, type VaultTurn } from './turn.js'
 const RETIRED_AT_ONCE = 500
 /** Number of objects to delete before the writer checks again that it still owns the vault. */
 const DELETED_AT_ONCE = 64
-/** The feature level from which the `coolContents` command accepts `checkedIndex`. */
-const CHECKED_INDEX_LEVEL = 2
 
 /** A repack step whose needed blobs have been copied into new packs. */
 export interface CopiedPack extends RepackStep {
@@ -353,10 +350,9 @@ export async function release(turn: VaultTurn, plan: ReleasePlan): Promise<void>
       if (rest.length === 0) break
       const fileIds = rest.map(({ fileId }) => fileId)
       // With this guard, the command also detects a put that commits after this view was read.
-      const guard = readFeatureLevel(latest) >= CHECKED_INDEX_LEVEL &&
-        rest.some(({ skippedSegments }) => skippedSegments?.length) && {
-          checkedIndex: latest.appliedIndex,
-        }
+      const guard = rest.some(({ skippedSegments }) => skippedSegments?.length) && {
+        checkedIndex: latest.appliedIndex,
+      }
       const { looked } = await member.metadata.execute({ ...command, ...guard, fileIds }, options)
       rest = rest.slice(looked)
     }

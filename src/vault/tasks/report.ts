@@ -25,10 +25,7 @@ export interface VaultTaskRequest {
    * lists the losses.
    */
   confirmation?: string
-  /**
-   * Makes `prune` only report its plan. Version 0.2.0 would ignore this field, so dry runs use a
-   * separate protocol method.
-   */
+  /** Makes `prune` only report its plan. Such a request is sent with the `plan` method. */
   dryRun?: boolean
   /** The CIDs of files that `backup` downloads and verifies after it has finished. */
   verify?: string[]

@@ -34,7 +34,6 @@ import {
   listNodes,
   type MemberKeys,
   readCluster,
-  readFeatureLevel,
   type StateClient,
   type VaultKey,
   type VaultRecord,
@@ -49,7 +48,6 @@ import type { ChunkStore } from '../../store/index.js'
 import type { Writes } from '../../write/index.js'
 import { isObjectName } from '../format/envelope.js'
 import { keyObject, wrapKey } from '../format/keys.js'
-import { PACK_HEAD_LEVEL } from '../format/pack.js'
 import { snapshotIdOf } from '../format/snapshot.js'
 import { uploadLockEnd } from '../plan/lock-times.js'
 import { Packer } from '../repository/packer.js'
@@ -490,8 +488,7 @@ export class VaultTurn {
       if (stored === undefined) await repository.put(object, this.#putOptions())
     }
     const key = await member.memberKeys.find(keys.at(-1)!.id, options)
-    const hasHeads = readFeatureLevel(view) >= PACK_HEAD_LEVEL
-    this.#packer = new Packer(repository, key, () => this.#putOptions(), { hasHeads })
+    this.#packer = new Packer(repository, key, () => this.#putOptions())
     return this.#packer
   }
 

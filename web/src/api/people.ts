@@ -36,11 +36,6 @@ export async function listUsers(options: Options): Promise<User[]> {
   return (await call('AccessService/ListUsers', {}, options)).users
 }
 
-/** Checks whether the drive can hide a folder's past from the people who get access to it. */
-export async function canHidePast(options: Options): Promise<boolean> {
-  return (await call('AccessService/ListUsers', {}, options)).canHidePast
-}
-
 /** The address of the drive to share with other people. */
 export interface Address {
   origin: string

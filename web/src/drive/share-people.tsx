@@ -15,7 +15,7 @@ import { apiErrorOf } from '../api/rpc'
 import { useAccessEdit } from '../people/access-edit'
 import { Invitation, type NewLogin } from '../people/invitation'
 import { NameFields, type Names, NO_NAMES } from '../people/name-fields'
-import { NewPastChoice, PastChoice, useCanHidePast } from '../people/past-choice'
+import { NewPastChoice, PastChoice } from '../people/past-choice'
 import { ACCESS_NAMES, ROLE_NAMES } from '../people/terms'
 import { type AccessEdit, invitePerson } from '../state/access'
 import { nameOf, sentenceOf } from '../state/actions'
@@ -70,7 +70,6 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
   const users = useQuery(readUsers, path)
   const programs = useQuery((signal) => listPrograms({ signal }), path)
   const { save, question } = useAccessEdit()
-  const canHidePast = useCanHidePast()
   const [login, setLogin] = useState<NewLogin>()
   const [problem, setProblem] = useState<string>()
   const isFolder = kind === 'directory'
@@ -119,7 +118,6 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
       {isFolder && users.value && (
         <AddPerson
           candidates={all.filter((user) => effectiveAccess(user, path) === 'none')}
-          canHidePast={canHidePast}
           onShare={add}
           onInvite={invite}
         />
@@ -146,7 +144,6 @@ export function SharePeople({ item: { path, kind } }: { item: SharedItem }) {
               <PastChoice
                 user={user}
                 path={path}
-                canHide={canHidePast}
                 onEdit={(edit) => attempt(() => save(user.name, () => edit))}
               />
             )
@@ -270,13 +267,12 @@ function LevelSelect({
 
 interface AddPersonProps {
   candidates: readonly User[]
-  canHidePast: boolean
   /** Like `onInvite`, returns whether the change was saved. */
   onShare(name: string, level: Level, showsPast: boolean): Promise<boolean>
   onInvite(names: Names, level: Level, showsPast: boolean): Promise<boolean>
 }
 
-function AddPerson({ candidates, canHidePast, onShare, onInvite }: AddPersonProps) {
+function AddPerson({ candidates, onShare, onInvite }: AddPersonProps) {
   const [chosen, setChosen] = useState('')
   const [names, setNames] = useState(NO_NAMES)
   const [level, setLevel] = useState<Level>('read')
@@ -313,9 +309,7 @@ function AddPerson({ candidates, canHidePast, onShare, onInvite }: AddPersonProp
       <button type="submit" className="btn main">
         Add
       </button>
-      {chosen !== '' && (
-        <NewPastChoice canHide={canHidePast} isShown={showsPast} onChange={setShowsPast} />
-      )}
+      {chosen !== '' && <NewPastChoice isShown={showsPast} onChange={setShowsPast} />}
     </form>
   )
 }

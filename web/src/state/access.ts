@@ -93,12 +93,7 @@ export interface NewPerson {
 }
 
 /** Creates a person with a generated password. */
-export async function invitePerson({ displayName, ...person }: NewPerson) {
+export function invitePerson({ displayName, ...person }: NewPerson) {
   const request = { ...person, isNew: true, newPassword: true }
-  if (displayName === person.name) return setUser(request)
-  return setUser({ ...request, displayName }).catch((error) => {
-    // A drive with a member that runs 0.3.0 can't store display names, but can still add people.
-    if (error.code !== 'failed_precondition') throw error
-    return setUser(request)
-  })
+  return setUser(displayName === person.name ? request : { ...request, displayName })
 }

@@ -4,7 +4,6 @@
  * copies entries into other folders.
  */
 import { isMediaName, mayBeInItem, renameItem, separatedBy } from '../../../src/base/photo-items'
-import { peopleWithFolderIn } from '../../../src/base/write-scope'
 import {
   type Entry,
   joinPath,
@@ -21,11 +20,11 @@ import { plural } from '../ui/format'
 import { changeListing, folderStore, readFolder, refreshAround } from './folders'
 import { filesOf, pathsByItem } from './items'
 import { detoursText, restoreWithChoice } from './namesakes'
-import { displayNameOf, person, readUsers } from './person'
+import { person } from './person'
 import { otherCopiesOf } from './photo-copies'
 import { outermost } from './place'
 import { Store } from './store'
-import { dismissToast, showToast, toast } from './toasts'
+import { dismissToast, showToast } from './toasts'
 
 /** Paths that are being moved or deleted, and are therefore hidden from listings. */
 export const leaving = new Store<ReadonlySet<string>>(new Set())
@@ -199,31 +198,7 @@ async function moveAll(
   arriving.set(new Set())
   void refreshAround(moves.flat()).then(() => unhide(hidden))
   if (changes.length < moves.length) return
-  await reportMove(text, hidden, () => void undoAll(changes, moves.flat()))
-}
-
-/** Shows the toast of a move, with a warning if permissions did not follow the paths in `from`. */
-export async function reportMove(
-  text: string,
-  from: readonly string[],
-  undo: () => void,
-): Promise<void> {
-  showToast(text, { undo })
-  const shown = toast.value
-  const names = await peopleLeftBehind(from)
-  if (names === '' || toast.value !== shown) return
-  const warning = `Folder access for ${names} still points to the old location. Review it under People in Settings.`
-  showToast(`${text}. ${warning}`, { undo })
-}
-
-/**
- * Returns the comma-separated names of the users whose permissions still refer to the old path
- * after a move, which happens only while a member runs 0.3.0. Only admins can look this up.
- */
-async function peopleLeftBehind(from: readonly string[]): Promise<string> {
-  const users = person.value.role === 'admin' ? await readUsers().catch(() => []) : []
-  const found = new Set(from.flatMap((path) => peopleWithFolderIn(users, path)))
-  return [...found].map(displayNameOf).join(', ')
+  showToast(text, { undo: () => void undoAll(changes, moves.flat()) })
 }
 
 /** Undoes changes in reverse order, then refreshes the folders that contain `paths`. */

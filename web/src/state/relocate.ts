@@ -21,7 +21,6 @@ import {
   nextName,
   renamedPaths,
   report,
-  reportMove,
   sentenceOf,
   undoAll,
   unhide,
@@ -257,7 +256,7 @@ async function execute(verb: RelocationVerb, groups: readonly RelocationStep[][]
   if (changes.length === 0) return showToast(failure!)
   const undo = () => void undoAll(changes, touched)
   const text = summaryOf(verb, steps, changes.length, folder) + (failure ? `. ${failure}` : '')
-  await reportMove(text, hidden.slice(0, changes.length), undo)
+  showToast(text, { undo })
 }
 
 function failureOf(error: ApiError, { to }: RelocationStep): string {

@@ -6,7 +6,7 @@ import { listQuotas, type Quota } from '../api/quotas'
 import { useAccessEdit } from '../people/access-edit'
 import { Invitation, type NewLogin } from '../people/invitation'
 import { NameFields, type Names, NO_NAMES } from '../people/name-fields'
-import { NewPastChoice, PastChoice, useCanHidePast } from '../people/past-choice'
+import { NewPastChoice, PastChoice } from '../people/past-choice'
 import { ROLE_NAMES } from '../people/terms'
 import { type AccessEdit, changeOfHeld, invitePerson, keptFoldersOf } from '../state/access'
 import { report } from '../state/actions'
@@ -34,7 +34,6 @@ export function People() {
   const quotas = useQuery((signal) => listQuotas({ signal }), '')
   const [login, setLogin] = useState<NewLogin>()
   const { save, question } = useAccessEdit()
-  const canHidePast = useCanHidePast()
   const showLogin = (shown: NewLogin) => {
     dismissToast()
     setLogin(shown)
@@ -83,7 +82,6 @@ export function People() {
                 <Row
                   key={user.name}
                   user={user}
-                  canHidePast={canHidePast}
                   onEdit={(wanted) => edit(user.name, wanted)}
                   onLogin={showLogin}
                   onChanged={read}
@@ -94,11 +92,7 @@ export function People() {
             </tbody>
           </table>
         )}
-        <Invite
-          canHidePast={canHidePast}
-          onLogin={showLogin}
-          taken={users?.map(({ name }) => name) ?? []}
-        />
+        <Invite onLogin={showLogin} taken={users?.map(({ name }) => name) ?? []} />
       </div>
       <Invitation login={login} onClose={() => setLogin(undefined)} />
       {question}
@@ -143,7 +137,6 @@ function Space({ user, quotas, onChanged }: SpaceProps) {
 
 interface RowProps {
   user: User
-  canHidePast: boolean
   children: ReactNode
   /** Saves an edit, and returns whether it was saved. */
   onEdit(edit: AccessEdit): Promise<boolean>
@@ -151,7 +144,7 @@ interface RowProps {
   onChanged(): void
 }
 
-function Row({ user, canHidePast, children, onEdit, onLogin, onChanged }: RowProps) {
+function Row({ user, children, onEdit, onLogin, onChanged }: RowProps) {
   const { name, displayName, role } = user
   const who = displayNameOf(user)
   const [isRemoving, setRemoving] = useState(false)
@@ -189,14 +182,7 @@ function Row({ user, canHidePast, children, onEdit, onLogin, onChanged }: RowPro
           <>
             <SavedFolders user={user} onEdit={onEdit} />
             {user.paths.map((path) => (
-              <PastChoice
-                key={path}
-                user={user}
-                path={path}
-                canHide={canHidePast}
-                showsPath
-                onEdit={onEdit}
-              />
+              <PastChoice key={path} user={user} path={path} showsPath onEdit={onEdit} />
             ))}
             <LostFolders user={user} onEdit={onEdit} />
             <LinkPermission user={user} onChanged={onChanged} />
@@ -395,11 +381,7 @@ function LostFolders({ user, onEdit }: Pick<RowProps, 'user' | 'onEdit'>) {
   })
 }
 
-function Invite({
-  canHidePast,
-  onLogin,
-  taken,
-}: Pick<RowProps, 'canHidePast' | 'onLogin'> & { taken: readonly string[] }) {
+function Invite({ onLogin, taken }: Pick<RowProps, 'onLogin'> & { taken: readonly string[] }) {
   const [names, setNames] = useState(NO_NAMES)
   const [role, setRole] = useState<Role>('writer')
   const [edited, setEdited] = useState<FolderLine[]>()
@@ -447,9 +429,7 @@ function Invite({
         <div className="whole-line">
           <span className="caption">Folders</span>
           <PersonFolders label="Folders" role={role} lines={lines} onChange={setEdited} isNew />
-          {role !== 'admin' && (
-            <NewPastChoice canHide={canHidePast} isShown={showsPast} onChange={setShowsPast} />
-          )}
+          {role !== 'admin' && <NewPastChoice isShown={showsPast} onChange={setShowsPast} />}
         </div>
         <button type="submit" className="btn main">
           Invite

@@ -16,6 +16,7 @@ export const placeExtents = contentCommand({
   request: wire.PlaceExtents,
   result: wire.PlaceExtentsResult,
   version: 2,
+  // Repairs and drains must work at every level, so that a member can be removed without a loss.
   leastVersion: ({ extents }) => (extents.some(({ spares }) => spares?.length) ? 2 : 1),
   audit: null,
   apply: (tx, { extents }) => {

@@ -24,7 +24,6 @@ export const stackMarker = namespaceCommand({
   request: wire.StackMarker,
   result: wire.MarkerResult,
   version: 2,
-  leastVersion: () => 1,
   audit: null,
   apply: (tx, { past: number, drop }) => {
     const past = tx.pastVersion(number)

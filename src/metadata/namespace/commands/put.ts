@@ -50,19 +50,12 @@ const ATTRIBUTES = [...ACCESS, 'mtimeNs'] as const
 
 type PutOptions = Omit<Put, 'type'>
 
-/** The feature level from which the files of a put may share an erasure coded extent. */
-export const BUNDLES_LEVEL = 3
-
 export const put = namespaceCommand({
   type: 'put',
   tag: 50,
   request: wire.Put,
   result: wire.PutResult,
   version: 3,
-  leastVersion: ({ items, bundles }) => {
-    if (items.some(({ amends }) => amends)) return 3
-    return bundles === undefined ? 1 : 2
-  },
   audit: null,
   apply: applyPut,
 })

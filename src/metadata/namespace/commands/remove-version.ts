@@ -18,7 +18,6 @@ export const removeVersion = namespaceCommand({
   tag: 166,
   request: wire.RemoveVersion,
   version: 2,
-  leastVersion: () => 1,
   audit: null,
   apply: applyRemoveVersion,
 })

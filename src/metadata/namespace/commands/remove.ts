@@ -22,7 +22,6 @@ export const remove = namespaceCommand({
   request: wire.Remove,
   result: wire.RemoveResult,
   version: 2,
-  leastVersion: ({ temporary }) => (temporary === undefined ? 1 : 2),
   audit: null,
   apply: applyRemove,
 })

@@ -42,7 +42,6 @@ export const restore = namespaceCommand({
   request: wire.Restore,
   result: wire.PutResult,
   version: 2,
-  leastVersion: () => 1,
   audit: null,
   apply: (tx, { items, by }) => {
     checkAuthor(by)

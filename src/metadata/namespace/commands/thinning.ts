@@ -20,9 +20,6 @@ import { namespaceCommand } from './define.js'
 import { spanOf, spanOfEntry } from './past.js'
 import type { NamespaceTransaction } from './transaction.js'
 
-/** The feature level from which versions can be thinned and temporary files skip the trash. */
-export const THINNING_LEVEL = 4
-
 export const thinVersions = namespaceCommand({
   type: 'thinVersions',
   tag: 129,

@@ -99,7 +99,7 @@ function lock(key: Key): Promise<() => void> {
 let database: Promise<IDBDatabase> | undefined
 
 function openDatabase(): Promise<IDBDatabase> {
-  // Delete the database in which version 0.2.0 stored the handles of dropped files.
+  // A browser may still have this obsolete database, with the handles of dropped files.
   indexedDB.deleteDatabase('uploads')
   const opening = indexedDB.open('upload-journal', 1)
   opening.onupgradeneeded = () => opening.result.createObjectStore(STORE)
