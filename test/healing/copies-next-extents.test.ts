@@ -3,8 +3,10 @@
  * a time.
  */
 import { expect, test } from 'vitest'
+import { nextPlacements } from '../../src/healing/copies/next-extents.js'
 import { failuresToleratedBy } from '../../src/healing/copies/plan.js'
-import { extentOf } from '../../src/metadata/index.js'
+import { encodeCommand } from '../../src/metadata/commands/table.js'
+import { extentOf, WRITABLE_LEVEL } from '../../src/metadata/index.js'
 import { checkLedger } from '../metadata/namespace-support.js'
 import { TestCopies } from './copies-support.js'
 
@@ -98,6 +100,20 @@ test("copies: a lost node's slice goes to another node, and no node gets a usele
   ).toBe('aecd')
   copies.lose('c')
   expect(copies.look()).toBe(0)
+})
+
+test('copies: a slice is repaired at level 1, and the spare gets its slices after the update', () => {
+  const copies = new TestCopies('abcde')
+  copies.put('file', 60 * MIB, 'a')
+  copies.slice('file', 'abcd', 3)
+  copies.set('P', { kind: 'part-time' })
+  copies.lose('b')
+  const extents = nextPlacements(copies)
+  expect(extents).toMatchObject([{ holders: [...'aecd'] }])
+  expect(encodeCommand({ type: 'placeExtents', extents }, 1).version).toBe(1)
+
+  copies.run({ type: 'raiseLevel', level: WRITABLE_LEVEL })
+  expect(nextPlacements(copies)).toMatchObject([{ spares: ['P'] }])
 })
 
 /** A cluster with one extent at 4+2 on the nodes a to f, of which e and f are lost. */

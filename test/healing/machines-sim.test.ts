@@ -18,6 +18,7 @@ import {
   machineOf,
   mustConfirm,
   type NodeRecord,
+  WRITABLE_LEVEL,
 } from '../../src/metadata/index.js'
 import { newNode } from '../../src/metadata/members/index.js'
 import { ATTRIBUTES, fileId, NamespaceState, place } from '../metadata/namespace-support.js'
@@ -54,7 +55,7 @@ class Household {
     const random = new Rng(seed, 'machines')
     this.#random = random
     this.#bug = bug
-    this.#execute({ type: 'raiseLevel', level: 2 })
+    this.#execute({ type: 'raiseLevel', level: WRITABLE_LEVEL })
     const disks = random.between(1, 4)
     this.#add({ peerId: 'server', kind: disks > 1 && random.chance(0.7) ? 'witness' : 'full-time' })
     for (let at = 0; at < disks; at++) this.#add({ machine: 'server' })

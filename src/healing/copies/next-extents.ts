@@ -12,8 +12,10 @@ import {
   type Getter,
   groupHolder,
   policiesOf,
+  readFeatureLevel,
   regularHolders,
   sparesAmong,
+  WRITABLE_LEVEL,
 } from '../../metadata/index.js'
 import type { Scheme } from '../../placement/index.js'
 import { isTight, lacksMembersToCode, rewriteBacklog } from './backlog.js'
@@ -86,6 +88,8 @@ export function nextPlacements(
   }
   const extras = new Receivers(partTime, groups, { shards: 1, needed: 1 })
   const allTakers = spareTakers(groups, members)
+  // A read-only drive may refuse slices on spares, and with them the repairs in the same batch.
+  const addsSpareSlices = readFeatureLevel(state) >= WRITABLE_LEVEL
   const better = (
     { holders, needed, policies, sizeBytes }: ExtentLike,
     key: number,
@@ -121,7 +125,7 @@ export function nextPlacements(
       },
     }
     const next = betterSliceHolders(slices, input, key)
-    const spares = spareSlices(holders, { members, takers: open })
+    const spares = spareSlices(holders, { members, takers: addsSpareSlices ? open : [] })
     if (next === undefined && spares.join() === sparesAmong(holders).join()) return undefined
     return {
       holders: next ?? slices.map(({ peerId }) => peerId),

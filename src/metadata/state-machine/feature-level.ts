@@ -62,8 +62,8 @@ export const FIRST_LEVEL = 1
 
 /**
  * The lowest feature level at which this program writes. A drive below it serves reads, and runs
- * only the commands in `commands/at-every-level.ts` until its level is raised. No other code
- * therefore needs a fallback for a lower level.
+ * only the commands in `commands/at-every-level.ts` until its level is raised. Other code
+ * therefore needs no fallback for a lower level, and at most waits for this one.
  */
 export const WRITABLE_LEVEL = 4
 
