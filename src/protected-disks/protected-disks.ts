@@ -110,7 +110,10 @@ import type { PinDisk, PinStores } from './pin-stores.js'
 import { rejoin } from './restore.js'
 
 export interface ProtectedDisksComponents {
-  cluster: Pick<Cluster, 'brief' | 'invite' | 'revokeInvitation' | 'join' | 'remove' | 'metadata'>
+  cluster: Pick<
+    Cluster,
+    'brief' | 'invite' | 'revokeInvitation' | 'join' | 'remove' | 'metadata' | 'levels'
+  >
   members: Pick<ClusterMembers, 'records' | 'onChange'>
   reports: Pick<NodeReports, 'of'>
   /** The disks that the host itself stores chunks on. */
@@ -605,7 +608,7 @@ export class ProtectedDisks {
    * @returns a sentence that describes how files are now stored, and the change of capacity
    * @throws FAILED_PRECONDITION if a folder is not empty, cannot be made private, or shares a
    *   physical disk with another folder; RESOURCE_EXHAUSTED if the files would not fit; UNAVAILABLE
-   *   without a quorum. In these cases nothing has changed
+   *   without a quorum, or while the drive waits for an update. In these cases nothing has changed
    * @throws DEADLINE_EXCEEDED if a member is slow to join. The worker keeps trying
    */
   protect(
@@ -791,6 +794,7 @@ export class ProtectedDisks {
       )
     }
     await cluster.metadata.read(options)
+    await cluster.levels.makeWritable(options)
     const { kind, name } = members.records.find(({ peerId }) => peerId === this.#peerId) ?? {}
     if (kind === 'full-time' || this.isActive) return
     throw new DpsError('FAILED_PRECONDITION', `a ${kind} node can't protect its disks`, {

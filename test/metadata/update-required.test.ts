@@ -1,5 +1,6 @@
 // @module-tag slow
 /** A drive whose feature level is too low for writes. */
+import { readdirSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { FEATURE_LEVEL } from '../../src/base/index.js'
 import { encodeCommand } from '../../src/metadata/commands/table.js'
@@ -7,7 +8,10 @@ import { listNodes } from '../../src/metadata/index.js'
 import { encodeEntry } from '../../src/metadata/state-machine/codec.js'
 import { readFeatureLevel } from '../../src/metadata/state-machine/feature-level.js'
 import { listUnbound } from '../../src/metadata/users/index.js'
+import { silentLog } from '../../src/observability/index.js'
+import { ProtectedDisks } from '../../src/protected-disks/protected-disks.js'
 import { problemsOf } from '../support/problems.js'
+import { tempDir } from '../support/temp.js'
 import { type LocalNode, LocalNodes } from './local-nodes.js'
 
 const WRITE = { type: 'setUndoWindow', windowMs: 1 } as const
@@ -73,6 +77,44 @@ test.each(['old', 'dead'])(
     expect(levelOf(b)).toBe(FEATURE_LEVEL)
   },
 )
+
+/** Returns an updated member of a cluster at level 1 that waits for the member c. */
+async function waitingMember() {
+  const { nodes, update } = await oldCluster(1, ['a', 'b', 'c'])
+  await update('b')
+  return { nodes, a: await update('a') }
+}
+
+test('protecting a disk is refused before anything is changed', async () => {
+  const { a } = await waitingMember()
+  const [dataDir, folder] = [tempDir(), tempDir()]
+  const components = {
+    cluster: a.cluster,
+    members: { records: await listNodes(await a.metadata.read()) },
+    runtime: {},
+    log: silentLog,
+  }
+  const disks = new ProtectedDisks(components as never, { peerId: 'a', dataDir })
+  await expect(disks.protect([folder])).rejects.toThrow(`${READ_ONLY}: c runs an older version`)
+  expect([readdirSync(dataDir), readdirSync(folder)]).toEqual([[], []])
+})
+
+test('an updated machine can join as a spare while the cluster waits', async () => {
+  const { nodes, a } = await waitingMember()
+  const spare = await nodes.start('d')
+  await spare.cluster.join((await a.cluster.invite()).token, { kind: 'part-time' })
+  expect(await listNodes(await a.metadata.read())).toContainEqual(
+    expect.objectContaining({ peerId: 'd', kind: 'part-time' }),
+  )
+  expect(levelOf(a)).toBe(1)
+})
+
+test('the commands that precede a scheduled seal run while the cluster waits', async () => {
+  const { a } = await waitingMember()
+  await a.metadata.execute({ type: 'countRunning', ranMs: 1 })
+  expect(await a.metadata.execute({ type: 'releaseBlocks', heights: [1] })).toEqual({ left: 0 })
+  expect(levelOf(a)).toBe(1)
+})
 
 test('a protected disk that is unplugged does not keep its machine waiting', async () => {
   const { nodes, first, update } = await oldCluster(3, ['host', 'x', 'y'])

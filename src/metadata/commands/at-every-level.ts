@@ -16,10 +16,13 @@ export const AT_EVERY_LEVEL: ReadonlySet<string> = new Set<CommandType>([
   'noteSetBack',
   'correctTime',
   'correctDates',
-  'seal',
-  'signBlock',
   'bindGrants',
   'raiseLevel',
+  // Sealing, with the steps that the schedule takes before each seal.
+  'countRunning',
+  'releaseBlocks',
+  'seal',
+  'signBlock',
   // Logging in and reading.
   ...[...LOGIN_COMMANDS, ...LOCK_COMMANDS].map(({ type }) => type),
   'setAuthority',
