@@ -23,7 +23,7 @@ import {
 import { digestOf, eachOnce, type LoadManifest, treeBlocks } from '../content/index.js'
 import { holdsExtents } from '../healing/index.js'
 import type { Fact } from '../health/index.js'
-import { readNode, type View } from '../metadata/index.js'
+import { readFeatureLevel, readNode, type View, WRITABLE_LEVEL } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
 import { headroomOf, isLowOnSpace } from '../placement/index.js'
 import type { DiskGroup, Disks, References, SharedSpace } from '../store/index.js'
@@ -194,7 +194,9 @@ export class PinStores {
       .protectedDisks()
       .filter(({ state }) => state === 'ok' || state === 'failed')
     const view = staying.length === 0 ? undefined : await this.#components.state()
-    if (view === undefined) return ['own']
+    // Below that level, an older version can still open this node, and would take the stores for
+    // disks of the host.
+    if (view === undefined || readFeatureLevel(view) < WRITABLE_LEVEL) return ['own']
     const { kind, draining } = readNode(view, this.#peerId) ?? {}
     // A system disk that is too small for the drive's files is also too small for pins.
     const storesNoFiles = draining || (kind === 'witness' && staying.length > 1)

@@ -5,6 +5,7 @@ import { expect, test, vi } from 'vitest'
 import { DpsError, systemRandom } from '../../src/base/index.js'
 import { cidOf } from '../../src/content/index.js'
 import { Verifier, type VerifierComponents } from '../../src/healing/checks/verifier.js'
+import { WRITABLE_LEVEL } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { type CapacityInput, withPins } from '../../src/protected-disks/capacity.js'
 import { markFolder } from '../../src/protected-disks/disk-folder.js'
@@ -301,6 +302,28 @@ test('pin stores: an emptied one is replaced without waiting for the next pin', 
   await eventually('the store is replaced', () =>
     disks.pinStores().some(({ id, isOpen }) => isOpen && id !== before!.id),
   )
+})
+
+test('pin stores: none is created while an older version can still open the node', async () => {
+  const [disks, folder] = [await openDisks(tempDir()), tempDir()]
+  await markFolder(folder, OWNER.peerId)
+  let level = WRITABLE_LEVEL - 1
+  const components = {
+    disks,
+    log: silentLog,
+    protectedDisks: () => [{ peerId: 'member', path: folder, state: 'ok', usedBytes: 0 }],
+    // Every record of this state is the feature level.
+    state: async () => ({ get: () => ({ record: () => level }) }),
+  }
+  new PinStores(components as unknown as PinStoresComponents, {
+    peerId: OWNER.peerId,
+    isOffline: false,
+  })
+  await pinSome(disks)
+  expect(disks.pinStores()).toEqual([])
+  level = WRITABLE_LEVEL
+  await pinSome(disks)
+  expect(disks.pinStores()).toMatchObject([{ member: 'member' }])
 })
 
 test('pin stores: the drive keeps its headroom, and the space to repair the fullest other disk', () => {
