@@ -171,6 +171,20 @@ test('an old peer that asks for a copy is told to update', async () => {
   expect(await ok(node, 'pin', 'ls')).toBe('')
 })
 
+test('pin rm says that an old holder may still serve the withdrawn copy', async () => {
+  const node = await startPeer('new')
+  const flags = { 'exchange.allow': [(await node.client.node.id({})).peerId] }
+  const holder = await startPeer('old', flags)
+  const { peerId } = await holder.client.node.id({})
+  await connectPeers(node, holder)
+  const cid = (await ok(node, 'publish', '-Q', '--replicate', '1', fileOf())).trim()
+  await holder.node.stop()
+  await connectPeers(node, await startPeer('old', flags, holder.dataDir, { version: OLD }))
+  const { stderr } = await run(node, 'pin', 'rm', cid)
+  expect(stderr).toContain(`note: ${peerId} may still serve it, because its version of dps-node`)
+  expect(stderr).not.toMatch(/no longer serves|another publication|could not be reached/)
+})
+
 test('an old member still serves its chunks', async () => {
   const [old, node] = await Promise.all([startOld(), startPeer('new')])
   admitCommands(old)

@@ -107,9 +107,10 @@ export function withdrawalNotes(removed: PinRemoveResponse): string[] {
   const stopped = `withdrawn: ${plural(length, 'holder')} no longer ${length === 1 ? 'serves' : 'serve'} it, and will delete it when space is needed`
   return [
     ...(length > 0 ? [stopped] : []),
-    ...removed.servingHolders.map(
-      (peerId) =>
-        `note: ${peerId} still serves it, because it also keeps it for its owner or another publication`,
+    ...removed.servingHolders.map((peerId) =>
+      removed.outdatedHolders.includes(peerId)
+        ? `note: ${peerId} may still serve it, because its version of dps-node is too old to withdraw copies; ask its owner to update it`
+        : `note: ${peerId} still serves it, because it also keeps it for its owner or another publication`,
     ),
     ...removed.unreachedHolders.map(
       (peerId) =>

@@ -174,6 +174,14 @@ export class CopySurvey {
     return reached
   }
 
+  /** Checks whether a connected peer runs a version that is too old to act on a withdrawal. */
+  isOutdated(peerId: string): Promise<boolean> {
+    return this.#components.host.refuseOldPeer(peerId, { signal: this.#signal }).then(
+      () => false,
+      (error) => toDpsError(error).reason === 'PROGRAM_TOO_OLD',
+    )
+  }
+
   /** Returns the connected peers with the lowest latency. */
   nearest(): string[] {
     return this.#components.host

@@ -12,6 +12,7 @@ export interface WithdrawalReport {
   stoppedHolders: string[]
   servingHolders: string[]
   unreachedHolders: string[]
+  outdatedHolders: string[]
 }
 
 /**
@@ -32,6 +33,7 @@ export function watchWithdrawal(
     const known = new Set(ended.flatMap(({ holders }) => holders))
     const reached = new Set<string>()
     const serving = new Set<string>()
+    const outdated = new Set<string>()
     const deadline = new Deadline(WITHDRAWAL_WAIT_MS, { signal })
     try {
       // One at a time, so that only the last response counts if several orders kept the copy.
@@ -42,14 +44,22 @@ export function watchWithdrawal(
           if (survey.serving.has(peerId)) serving.add(peerId)
           else if (holders.includes(peerId)) serving.delete(peerId)
         }
+        // An old peer keeps serving its copy, whatever it has responded.
+        for (const peerId of new Set([...holders, ...survey.serving]))
+          if (await survey.isOutdated(peerId)) outdated.add(peerId)
       }
     } finally {
       deadline.clear()
+    }
+    for (const peerId of outdated) {
+      reached.add(peerId)
+      serving.add(peerId)
     }
     return {
       stoppedHolders: [...known].filter((id) => reached.has(id) && !serving.has(id)),
       servingHolders: [...serving],
       unreachedHolders: [...known].filter((id) => !reached.has(id)),
+      outdatedHolders: [...outdated],
     }
   }
 }
