@@ -4,10 +4,10 @@
  * way out. See docs/internals/hacking.md#changing-the-format.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { FORMAT } from '../../src/base/index.js'
+import { FEATURE_LEVEL, FORMAT } from '../../src/base/index.js'
 import { MountJournal } from '../../src/mount/journal.js'
 import { PairDatabase } from '../../src/sync/adapters/index.js'
 import { PairState } from '../../src/sync/engine/state.js'
@@ -16,6 +16,7 @@ import { dataDirFixture } from '../format/fixtures.js'
 import { ROOT, runCli, spawnNode, type TestNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
 import { exactTree, localTree, writeTree } from '../support/trees.js'
+import { levelOf } from '../support/updates.js'
 
 /**
  * The fixture also has what is usually kept elsewhere: a vault with its words, an export, and the
@@ -79,6 +80,16 @@ test('formats: the recorded node opens, with its files', async () => {
   const node = await spawnNode({ dataDir: unpack(6) })
   await check(node)
   await checkOthers(node)
+})
+
+test('formats: a drive that is rebuilt from the recorded history takes writes', async () => {
+  const dataDir = unpack(6)
+  rmSync(join(dataDir, 'raft'), { recursive: true })
+  const node = await spawnNode({ dataDir })
+  await node.ok(['history', 'rebuild', '--from', elsewhere(dataDir, 'export')])
+  expect((await node.ok(['cat', '/letters/a.txt'])).stdout).toBe('second')
+  await node.ok(['mkdir', '/new'])
+  expect(levelOf({ dataDir })).toBe(FEATURE_LEVEL)
 })
 
 test('formats: a directory from a build that predates format numbers is rejected', async () => {
