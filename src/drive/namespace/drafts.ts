@@ -157,7 +157,7 @@ export interface KeptChunk {
 }
 
 /** The stored state of a draft. */
-export interface Found {
+export interface FoundDraft {
   folder: ReturnType<typeof findPartFolder>
   /**
    * All parts of the draft, including any that are currently unreadable. Each name starts with the
@@ -168,7 +168,7 @@ export interface Found {
   token: string
 }
 
-const NOTHING: Found = { folder: undefined, parts: [], chunks: [], token: '' }
+const NOTHING: FoundDraft = { folder: undefined, parts: [], chunks: [], token: '' }
 
 /**
  * Looks up drafts and runs upload attempts that use them. On each node, a new request for a draft
@@ -193,7 +193,7 @@ export class Drafts {
   list(
     draft: DraftName,
     call: CallOptions & Pick<DraftInit, 'count'>,
-  ): Promise<Pick<Found, 'chunks' | 'token'>> {
+  ): Promise<Pick<FoundDraft, 'chunks' | 'token'>> {
     const id = idOf(draft, call.caller)
     return this.#requests.run(id, () => this.#find(id, draft.file, call))
   }
@@ -247,7 +247,7 @@ export class Drafts {
     id: string,
     file: CID | undefined,
     { signal, count }: Pick<DraftInit, 'count'> & CallOptions,
-  ): Promise<Found> {
+  ): Promise<FoundDraft> {
     const { metadata, writes } = this.#components
     const view = await metadata.read({ signal })
     const folder = findPartFolder(view, id)
@@ -314,7 +314,7 @@ export class DraftWriter implements ChunkSink {
   readonly #components: DraftsComponents
   readonly #init: DraftInit
   readonly #id: string
-  readonly #found: Found
+  readonly #found: FoundDraft
   /**
    * All chunks seen so far, by digest key. Chunks from earlier attempts map to their location, and
    * chunks from this attempt map to undefined.
@@ -338,7 +338,7 @@ export class DraftWriter implements ChunkSink {
   /** The byte offset in the file that this attempt has reached. */
   #offset = 0
 
-  constructor(components: DraftsComponents, init: DraftInit, id: string, found: Found) {
+  constructor(components: DraftsComponents, init: DraftInit, id: string, found: FoundDraft) {
     this.#components = components
     this.#init = init
     this.#id = id
