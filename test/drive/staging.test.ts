@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest'
 import { DpsError, UPLOADS_FOLDER } from '../../src/base/index.js'
 import type { OpenFile } from '../../src/drive/open/open-file.js'
-import { entryIn, ROOT_DIRECTORY } from '../../src/metadata/index.js'
+import { contentOf, entryIn, ROOT_DIRECTORY } from '../../src/metadata/index.js'
 import { generator } from '../metadata/random.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { bytesAt, collected, NamespaceWorld, putBytes } from '../support/namespace.js'
@@ -104,6 +104,28 @@ test("staging: ranges of several files that this node doesn't hold are copied wi
   expect(requests).toBeLessThan(5)
   const { cid } = await node.namespace.stat('/both')
   await (await placedBlocks(world)).expectFile(cid!, Buffer.concat(sources))
+})
+
+test('staging: a copied range survives when its source is committed again before the copy is', async () => {
+  const { world, node } = await smallNode(0)
+  const [source, copy] = await Promise.all(
+    ['/a', '/b'].map(async (path) => (await node.editing.open(path, NEW)).handle),
+  )
+  const save = async (bytes) => {
+    await source.named.file.write(0, [{ length: bytes.length, bytes }])
+    await node.editing.sync(source)
+    await collected(node)
+  }
+  const bytes = randomBytes(MIB, 1)
+  source.named.file.resize(8 * MIB)
+  await save(bytes)
+  await copy.named.file.copyFrom(source.named.file, 0, 0, MIB)
+  const copied = source.named.file.committed.cid
+  await save(randomBytes(MIB, 2))
+  expect(contentOf(world.metadata.state, copied.bytes)).toBeDefined()
+  await node.editing.close(copy)
+  await (await placedBlocks(world)).expectFile((await node.namespace.stat('/b')).cid!, bytes)
+  expect(source.named.file.isLent).toBe(false)
 })
 
 test.each([

@@ -217,6 +217,10 @@ export class OpenFile {
   /** Counter that is incremented on every change to the content. */
   #revision = 0
   #committedRevision = 0
+  /** Number of ranges that were copied from this file, and whose copies are not committed yet. */
+  #loans = 0
+  /** Settles when the latest commit that leaves no past version has ended. */
+  #amended: Promise<unknown> | undefined
 
   /**
    * Creates an open file whose initial content is its committed state.
@@ -437,10 +441,16 @@ export class OpenFile {
 
   /** Copies a byte range from another open file into this one. The two files share the chunks. */
   async copyFrom(source: OpenFile, from: number, offset: number, length: number): Promise<void> {
-    if (source.memoryBytes > 0) await source.flush()
-    const pieces = source.#share(source.#layout.range(from, length))
-    // Share the source's leases, because nothing else protects its uncommitted chunks.
     const snapshot = Number.POSITIVE_INFINITY
+    const loan = { lease: source.#lend(), snapshot, storedBytes: 0 }
+    this.#leases.push(loan)
+    await source.#amended
+    if (source.memoryBytes > 0) await source.flush()
+    const view = await this.#view()
+    const pieces = source
+      .#share(source.#layout.range(from, length))
+      .map((piece) => (piece.base ? { ...piece, base: source.#keptBase(view, piece.base) } : piece))
+    // Share the source's leases, because nothing else protects its uncommitted chunks.
     const own = new Set(this.#leases.map(({ lease }) => lease))
     const leases = source.#leases.map(({ lease, storedBytes }) => ({
       lease: lease.share(),
@@ -455,8 +465,26 @@ export class OpenFile {
       offset,
       pieces.map(({ snapshot: _, ...piece }) => piece),
     )
-    for (const held of leases) held.snapshot = this.#layout.nextSnapshot
+    for (const held of [loan, ...leases]) held.snapshot = this.#layout.nextSnapshot
     await written
+  }
+
+  #lend(): SharedLease {
+    this.#loans++
+    return new SharedLease({ release: async () => void this.#loans-- })
+  }
+
+  /**
+   * Whether an uncommitted copy refers to this file's content. Only the cluster's references protect
+   * committed chunks, so a commit must then keep the version that it replaces.
+   */
+  get isLent(): boolean {
+    return this.#loans > 0
+  }
+
+  /** Makes copies from this file wait for a running commit that leaves no past version. */
+  noteAmending(commit: Promise<void>): void {
+    this.#amended = commit.catch(() => {})
   }
 
   /**

@@ -98,10 +98,14 @@ export class Thinning {
    *
    * @param entry the entry that the commit replaces. The commit must expect its version
    */
-  plan({ series }: NamedFile, place: EntryPlace, entry: EntryInfo | undefined): PlannedCommit {
+  plan(
+    { series, file }: NamedFile,
+    place: EntryPlace,
+    entry: EntryInfo | undefined,
+  ): PlannedCommit {
     const { clock } = this.#components
     const { finished } = series
-    const isOwn = series.hasWritten(finished, entry)
+    const isOwn = series.hasWritten(finished, entry) && !file.isLent
     return {
       amends: isOwn && series.isRecent(clock.now()),
       done: async ({ version, replaced }, view) => {

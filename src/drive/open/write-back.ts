@@ -29,7 +29,7 @@ import {
   type OpenFile,
 } from './open-file.js'
 import { SharedWrite } from './shared-write.js'
-import type { Thinning } from './thinning.js'
+import type { PlannedCommit, Thinning } from './thinning.js'
 
 /**
  * Time after which a `SharedWrite` stops accepting more files. It is short because all of its commits
@@ -64,6 +64,9 @@ export interface WriteBackOptions {
 interface PreparedContent extends Pick<FlushedFile, 'cid' | 'sizeBytes' | 'sha256'> {
   commit(item: PutItem): Promise<EntryChange>
 }
+
+type Prepare = (finished: FinishedState) => Promise<PreparedContent>
+type PutTarget = WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined }
 
 /**
  * Commits the finished states of open files to the namespace. Small files that were written whole
@@ -191,18 +194,21 @@ export class WriteBack {
     }
   }
 
-  async #putWith(
+  #putWith(named: NamedFile, target: PutTarget, prepare: Prepare): Promise<void> {
+    const plan = this.#components.thinning.plan(named, target.place, target.entry)
+    const put = this.#putPlanned(named, target, prepare, plan)
+    if (plan.amends) named.file.noteAmending(put)
+    return put
+  }
+
+  async #putPlanned(
     named: NamedFile,
-    {
-      isNew = false,
-      place: { directoryId, name },
-      entry,
-    }: WriteBackOptions & { place: EntryPlace; entry: EntryInfo | undefined },
-    prepare: (finished: FinishedState) => Promise<PreparedContent>,
+    { isNew = false, place: { directoryId, name }, entry }: PutTarget,
+    prepare: Prepare,
+    plan: PlannedCommit,
   ): Promise<void> {
     const { file } = named
     const finished = file.finished!
-    const plan = this.#components.thinning.plan(named, { directoryId, name }, entry)
     const { cid, sizeBytes, sha256, commit } = await prepare(finished)
     // A new file replaces any existing entry and inherits nothing from it.
     const before = file.committed.version > 0 ? entry : undefined
