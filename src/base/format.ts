@@ -18,7 +18,7 @@ export const FORMAT = 6
  * way that earlier releases can't safely ignore or drop, and equals the length of `RELEASES` in
  * `metadata/state-machine/feature-level.ts`. Stored data without a recorded level is at level 1.
  */
-export const FEATURE_LEVEL = 4
+export const FEATURE_LEVEL = 5
 
 /**
  * Maps each format that predates the first release to the last commit that can read it. Format 0 stands

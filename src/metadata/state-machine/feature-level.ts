@@ -55,6 +55,11 @@ export const RELEASES: Release[] = [
     commands: [129, 251, 252],
     versions: { 50: 3, 53: 2, 59: 2, 140: 4, 166: 2, 167: 2 },
   },
+  {
+    name: '0.6.0',
+    commands: [],
+    versions: {},
+  },
 ]
 
 /** The feature level of a new cluster, which every program supports. */
