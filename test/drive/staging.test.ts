@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest'
 import { DpsError, UPLOADS_FOLDER } from '../../src/base/index.js'
 import type { OpenFile } from '../../src/drive/open/open-file.js'
-import { contentOf, entryIn, ROOT_DIRECTORY } from '../../src/metadata/index.js'
+import { entryIn, ROOT_DIRECTORY, versionsAt } from '../../src/metadata/index.js'
 import { generator } from '../metadata/random.js'
 import { MIB, randomBytes } from '../support/data.js'
 import { bytesAt, collected, NamespaceWorld, putBytes } from '../support/namespace.js'
@@ -120,9 +120,10 @@ test('staging: a copied range survives when its source is committed again before
   source.named.file.resize(8 * MIB)
   await save(bytes)
   await copy.named.file.copyFrom(source.named.file, 0, 0, MIB)
-  const copied = source.named.file.committed.cid
   await save(randomBytes(MIB, 2))
-  expect(contentOf(world.metadata.state, copied.bytes)).toBeDefined()
+  // Without this version, only the running transaction would keep the chunks, for a moment.
+  const place = { directoryId: ROOT_DIRECTORY, names: ['a'] }
+  expect(await versionsAt(world.metadata.state, place, { limit: 9 })).toHaveLength(1)
   await node.editing.close(copy)
   await (await placedBlocks(world)).expectFile((await node.namespace.stat('/b')).cid!, bytes)
   expect(source.named.file.isLent).toBe(false)
