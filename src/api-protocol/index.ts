@@ -47,6 +47,7 @@ export {
   VERIFIED_FILES_MAX,
 } from './limits.js'
 export { checkedInteger, checkJsonEnums, fromWire, toWire } from './mapping.js'
+export { PAGE_KEY_HEADER, PAGE_KEY_ITEM, SIGNATURE_PARAMETER, signedTextOf } from './page-key.js'
 export * from './schema-codec.js'
 export { SHARED_KEY_CIPHERS } from './shared-key.js'
 export { LETS_ENCRYPT, type WebRequest, webCommandHint } from './web-address.js'

@@ -8,6 +8,7 @@ import { ApiClient } from '../../src/client/index.js'
 import { setStars } from '../../src/metadata/users/index.js'
 import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
+import { sessionOf } from '../support/sessions.js'
 import { cleanUp } from '../support/temp.js'
 
 let peer: LocalPeer
@@ -43,21 +44,18 @@ async function person(name: string) {
   await owner.namespace.mkdir({ path: `/${name}/in`, parents: true })
   const password = 'a rather long password'
   await owner.access.setUser({ name, isNew: true, paths: [`/${name}`], password })
-  const post = (path: string, body: object, cookie = '') =>
+  const post = (path: string, body: object, session = {}) =>
     fetch(peer.node.api.url + path, {
       method: 'POST',
       body: JSON.stringify(body),
-      headers: { 'content-type': 'application/json', origin: peer.node.api.url, cookie },
+      headers: { 'content-type': 'application/json', origin: peer.node.api.url, ...session },
     })
-  const cookie = (await post('/v1/session', { user: name, password })).headers
-    .getSetCookie()
-    .map((each) => each.split(';')[0])
-    .join('; ')
+  const session = sessionOf(await post('/v1/session', { user: name, password }))
   const tokenFor = async (path: string): Promise<string> => {
     const answer = await post(
       '/dps.api.v1.AccessService/CreateToken',
       { label: 'phone', role: 'ROLE_WRITER', paths: [path] },
-      cookie,
+      session,
     )
     return ((await answer.json()) as { secret: string }).secret
   }

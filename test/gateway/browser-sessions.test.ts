@@ -1,3 +1,4 @@
+import { createHmac } from 'node:crypto'
 import { request as httpRequest } from 'node:http'
 import { describe, expect, test } from 'vitest'
 import { browserSessions, memoryTable, startApi } from './fakes.js'
@@ -15,6 +16,7 @@ const LOCAL = [
 interface Answer {
   status: number
   cookie: string
+  pageKey: string
   text: string
 }
 
@@ -34,7 +36,12 @@ function ask(
       })
       response.on('end', () => {
         const cookie = response.headers['set-cookie']?.[0] ?? ''
-        resolve({ status: response.statusCode!, cookie, text })
+        resolve({
+          status: response.statusCode!,
+          cookie,
+          pageKey: `${response.headers['dps-page-key']}`,
+          text,
+        })
       })
     })
     asked.on('error', reject)
@@ -61,61 +68,104 @@ async function loggedIn(now = () => Date.now()) {
   })
   const code = new URL(server.createLogin()).hash.replace('#login=', '')
   const answer = await ask(url, 'POST', '/v1/session', { origin: url }, JSON.stringify({ code }))
-  return { server, url, client, code, answer, cookie: answer.cookie.split(';')[0]! }
+  const session = { cookie: answer.cookie.split(';')[0]!, 'dps-page-key': answer.pageKey }
+  return { server, url, client, code, answer, session }
 }
 
 const json = { 'content-type': 'application/json' }
 
 describe('a browser session', () => {
   test('starts with a one-time code, and its cookie is hidden from scripts', async () => {
-    const { url, code, answer, cookie } = await loggedIn()
+    const { url, code, answer, session } = await loggedIn()
     expect(answer.status).toBe(204)
     expect(answer.cookie).toContain('HttpOnly; SameSite=Strict')
-    const headers = { ...json, cookie, origin: url }
+    const headers = { ...json, ...session, origin: url }
     expect((await ask(url, 'POST', ID, headers, '{}')).status).toBe(200)
-    expect((await ask(url, 'GET', '/v1/session', { cookie })).status).toBe(204)
+    expect((await ask(url, 'GET', '/v1/session', { ...session })).status).toBe(204)
     const again = await ask(url, 'POST', '/v1/session', {}, JSON.stringify({ code }))
     expect(again.status).toBe(401)
     expect(JSON.parse(again.text).error.hint).toContain('dps-node web')
   })
 
+  test('is opened by neither its cookie nor its page key alone, whatever else is sent', async () => {
+    const { server, url, session } = await loggedIn()
+    const { cookie, 'dps-page-key': key } = session
+    const code = new URL(server.createLogin()).hash.replace('#login=', '')
+    const other = await ask(url, 'POST', '/v1/session', {}, JSON.stringify({ code }))
+    for (const part of [
+      { cookie },
+      { cookie, 'dps-page-key': '' },
+      { cookie, 'dps-page-key': cookie.split('=')[1]! },
+      { cookie, 'dps-page-key': other.pageKey },
+      { 'dps-page-key': key },
+    ] as Record<string, string>[]) {
+      const headers = { ...json, ...part, origin: url, 'sec-fetch-site': 'same-origin' }
+      expect((await ask(url, 'POST', ID, headers, '{}')).status).toBe(401)
+      for (const line of [
+        'GET /v1/session',
+        'DELETE /v1/session',
+        'GET /v1/files/a',
+        'GET /dav/a',
+      ]) {
+        const [method, path] = line.split(' ')
+        expect((await ask(url, method!, path!, headers)).status, line).toBe(401)
+      }
+    }
+  })
+
+  test('accepts a signed URL only with the cookie, and only to read that URL', async () => {
+    const { url, session } = await loggedIn()
+    const own = { cookie: session.cookie, origin: url }
+    const hmac = createHmac('sha256', session['dps-page-key'])
+    const signature = `page-signature=${hmac.update('["/v1/session"]').digest('hex')}`
+    const status = async (method: string, target: string, headers: Record<string, string> = own) =>
+      (await ask(url, method, target + signature, headers)).status
+    expect(await status('GET', '/v1/session?', {})).toBe(401)
+    expect(await status('DELETE', '/v1/session?')).toBe(401)
+    expect(await status('GET', '/v1/session?zip&')).toBe(401)
+    expect(await status('GET', '/v1/files/a?')).toBe(401)
+    expect(await status('GET', '/v1/session?')).toBe(204)
+  })
+
   test('ends when the browser logs out', async () => {
-    const { url, cookie } = await loggedIn()
-    const out = await ask(url, 'DELETE', '/v1/session', { cookie, origin: url })
+    const { url, session } = await loggedIn()
+    const out = await ask(url, 'DELETE', '/v1/session', { ...session, origin: url })
     expect(out.status).toBe(204)
     expect(out.cookie).toContain('Max-Age=0')
-    expect((await ask(url, 'GET', '/v1/session', { cookie })).status).toBe(401)
+    expect((await ask(url, 'GET', '/v1/session', { ...session })).status).toBe(401)
   })
 
   test.each([
     ['a page on another port', { 'sec-fetch-site': 'same-site' }],
     ['another site', { 'sec-fetch-site': 'cross-site' }],
   ])('is not opened by %s', async (_, headers) => {
-    const { url, cookie } = await loggedIn()
+    const { url, session } = await loggedIn()
     for (const method of ['GET', 'POST', 'DELETE']) {
-      expect((await ask(url, method, '/v1/session', { cookie, ...headers })).status).not.toBe(204)
+      expect((await ask(url, method, '/v1/session', { ...session, ...headers })).status).not.toBe(
+        204,
+      )
     }
   })
 
   test('allows no changes from a request that doesn’t state its origin', async () => {
-    const { url, cookie } = await loggedIn()
-    expect((await ask(url, 'POST', ID, { ...json, cookie }, '{}')).status).toBe(401)
-    const own = { ...json, cookie, 'sec-fetch-site': 'same-origin' }
+    const { url, session } = await loggedIn()
+    expect((await ask(url, 'POST', ID, { ...json, ...session }, '{}')).status).toBe(401)
+    const own = { ...json, ...session, 'sec-fetch-site': 'same-origin' }
     expect((await ask(url, 'POST', ID, own, '{}')).status).toBe(200)
   })
 
   test.each(LOCAL)('can’t reference files on the node’s machine: %s', async (method) => {
-    const { url, cookie } = await loggedIn()
+    const { url, session } = await loggedIn()
     const type = method === LOCAL[0] ? 'application/connect+json' : 'application/json'
-    const headers = { 'content-type': type, cookie, origin: url }
+    const headers = { 'content-type': type, ...session, origin: url }
     const { text } = await ask(url, 'POST', `/dps.api.v1.${method}`, headers, '{}')
     expect(text).toContain('permission_denied')
   })
 
   test('expires after 30 idle days, or after 90 days at most', async () => {
     let now = Date.now()
-    const { url, cookie } = await loggedIn(() => now)
-    const status = async () => (await ask(url, 'GET', '/v1/session', { cookie })).status
+    const { url, session } = await loggedIn(() => now)
+    const status = async () => (await ask(url, 'GET', '/v1/session', { ...session })).status
     for (let day = 0; day < 87; day += 29) {
       now += 29 * DAY_MS
       expect(await status()).toBe(204)

@@ -1,6 +1,7 @@
 /** Uses the API like a web page: JSON over `fetch`, with a session cookie. */
 import { expect, test } from 'vitest'
 import { bound, collected, NamespaceWorld } from '../support/namespace.js'
+import { sessionOf } from '../support/sessions.js'
 import { startApi } from './fakes.js'
 
 type Json = Record<string, unknown>
@@ -13,14 +14,14 @@ async function drive() {
   const own = { origin: url, 'sec-fetch-site': 'same-origin' }
   const code = new URL(server.createLogin()).hash.replace('#login=', '')
   const login = { method: 'POST', headers: own, body: JSON.stringify({ code }) }
-  const [cookie] = (await fetch(`${url}/v1/session`, login)).headers.get('set-cookie')!.split(';')
+  const session = sessionOf(await fetch(`${url}/v1/session`, login))
   const send = (
     path: string,
     type: string,
     body: string | Buffer | undefined,
     init: RequestInit = {},
   ) => {
-    const headers = { ...own, cookie: cookie!, 'content-type': type, ...init.headers }
+    const headers = { ...own, ...session, 'content-type': type, ...init.headers }
     return fetch(`${url}${path}`, { method: 'POST', ...init, headers, body })
   }
   const call = async (method: string, message: Json): Promise<Json> => {

@@ -24,6 +24,8 @@ const USER = {
 /** A browser that follows redirects, and keeps cookies by host and port. */
 class Browser {
   readonly #cookies = new Map<string, Map<string, string>>()
+  /** What the script of the node's page has stored. */
+  #pageKey = ''
 
   async open(url: URL | string, form?: Record<string, string>): Promise<Response & { at: URL }> {
     const at = new URL(url)
@@ -31,13 +33,18 @@ class Browser {
     this.#cookies.set(at.host, cookies)
     const answer = await fetch(at, {
       redirect: 'manual',
-      headers: { cookie: [...cookies].map(([name, value]) => `${name}=${value}`).join('; ') },
+      headers: {
+        cookie: [...cookies].map(([name, value]) => `${name}=${value}`).join('; '),
+        'dps-page-key': this.#pageKey,
+      },
       ...(form && { method: 'POST', body: new URLSearchParams(form) }),
     })
     for (const cookie of answer.headers.getSetCookie()) {
       const [, name = '', value = ''] = /^([^=]+)=([^;]*)/.exec(cookie) ?? []
       cookies.set(name, value)
     }
+    const [, stored] = /setItem\('page-key','(.+?)'/.exec(await answer.clone().text()) ?? []
+    this.#pageKey = stored ?? this.#pageKey
     const next = answer.headers.get('location')
     if (next !== null) return this.open(new URL(next, at))
     return Object.assign(answer, { at })

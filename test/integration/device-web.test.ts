@@ -63,8 +63,9 @@ async function newLink(device: TestDevice) {
 
 async function logIn(device: TestDevice): Promise<Client> {
   const { origin, use } = await newLink(device)
-  const [cookie] = (await use()).headers['set-cookie']![0]!.split(';')
-  return { origin, headers: { origin, cookie } }
+  const { headers } = await use()
+  const [cookie] = headers['set-cookie']![0]!.split(';')
+  return { origin, headers: { origin, cookie, 'dps-page-key': headers['dps-page-key'] } }
 }
 
 async function driveWithFiles(): Promise<TestNode> {
@@ -115,7 +116,9 @@ test("a device's listener gives nothing without its own login, and never more th
   expect([(await link.use()).status, (await link.use()).status]).toEqual([204, 401])
 
   // Other web pages, with the credentials that the browser would attach.
-  const cookie = { origin, headers: { cookie: browser.headers.cookie } }
+  const { origin: _, ...session } = browser.headers
+  const cookie = { origin, headers: session }
+  expect(await statusOf(browser, 'GET /v1/files/docs/a', { 'dps-page-key': '' })).toBe(401)
   for (const [client, line] of [
     [cookie, 'GET /v1/files/docs/a'],
     [dav, 'GET /dav/docs/a'],

@@ -233,6 +233,7 @@ test.skipIf(!hasBrowser || !hasProgram('nginx'))(
       return (
         await fetch('/v1/files/whole', {
           method: 'PUT',
+          headers: { 'dps-page-key': localStorage.getItem('page-key')! },
           body: new Blob([new Uint8Array(sizeBytes)]),
         })
       ).status

@@ -12,6 +12,7 @@ import { ApiClient } from '../../src/client/index.js'
 import { cli } from '../cli/support.js'
 import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
+import { type Session, sessionOf } from '../support/sessions.js'
 import { cleanUp, eventually } from '../support/temp.js'
 
 const password = 'correct horse battery'
@@ -38,22 +39,22 @@ async function works(peer: LocalPeer, token: string): Promise<boolean> {
   return (await codeOf(clientOf(peer, token).access.whoAmI({}))) === 'OK'
 }
 
-/** @returns the cookie, or '' if the login is refused */
-async function logIn({ node, client }: LocalPeer, user: string): Promise<string> {
+/** @returns the session, or undefined if the login is refused */
+async function logIn({ node, client }: LocalPeer, user: string): Promise<Session | undefined> {
   await client.access.listUsers({})
   const body = JSON.stringify({ user, password })
   const response = await fetch(`${node.api.url}/v1/session`, { method: 'POST', body })
-  return response.headers.get('set-cookie')?.split(';')[0] ?? ''
+  return response.ok ? sessionOf(response) : undefined
 }
 
-async function isLoggedIn({ node }: LocalPeer, cookie: string): Promise<boolean> {
-  return (await fetch(`${node.api.url}/v1/session`, { headers: { cookie } })).ok
+async function isLoggedIn({ node }: LocalPeer, session: Session | undefined): Promise<boolean> {
+  return (await fetch(`${node.api.url}/v1/session`, { headers: { ...session } })).ok
 }
 
 async function tokenOf(peer: LocalPeer, user: string): Promise<{ id: string; secret: string }> {
   const { url } = peer.node.api
   const headers = {
-    cookie: await logIn(peer, user),
+    ...(await logIn(peer, user)),
     origin: url,
     'content-type': 'application/json',
   }
@@ -132,7 +133,7 @@ test("removing a node revokes its owner's access, but other users keep theirs", 
     true,
   ])
   expect(await s3KeysOf(a)).toEqual([keyOfA.id])
-  expect(await logIn(a, 'mira')).not.toBe('')
+  expect(await logIn(a, 'mira')).toBeDefined()
   await eventually('it knows of its removal', async () => {
     return (await w.client.cluster.clusterStatus({})).leader === undefined
   })
@@ -170,12 +171,12 @@ test('a lost node is locked out, even by a member that was offline, and a second
   await clientOf(a, stolen.secret).access.setUser({ name: 'cousin', isNew: true, password })
   const ofFriend = await tokenOf(a, 'friend')
   const [throughW, throughA] = [await tokenOf(w, 'mira'), await tokenOf(a, 'mira')]
-  const [cookie, cookieAway] = [await logIn(b, 'mira'), await logIn(away, 'mira')]
+  const [session, sessionAway] = [await logIn(b, 'mira'), await logIn(away, 'mira')]
   await makePublic(a, 'site')
   await makePublic(w, 'leak')
   const invitation = await a.client.cluster.invite({})
   const url = `${b.node.api.url}/dps.api.v1.NamespaceService/FollowChanges`
-  const headers = { cookie, origin: b.node.api.url, 'content-type': 'application/connect+json' }
+  const headers = { ...session, origin: b.node.api.url, 'content-type': 'application/connect+json' }
   const body = Buffer.from('\0\0\0\0\x02{}')
   const running = await fetch(url, { method: 'POST', headers, body })
   await away.node.stop()
@@ -194,9 +195,9 @@ test('a lost node is locked out, even by a member that was offline, and a second
     false,
     true,
   ])
-  expect([await logIn(a, 'friend'), await isLoggedIn(b, cookie)]).toEqual(['', false])
+  expect([await logIn(a, 'friend'), await isLoggedIn(b, session)]).toEqual([undefined, false])
   expect(await running.text()).toMatch(/"error":.*(unauthenticated|permission_denied)/)
-  expect(await logIn(a, 'cousin')).toBe('')
+  expect(await logIn(a, 'cousin')).toBeUndefined()
   expect(await s3KeysOf(a)).toEqual([])
   const stranger = await startPeer('stranger', FAST)
   expect(await codeOf(stranger.client.cluster.join({ token: invitation.token }))).toBe(
@@ -217,16 +218,16 @@ test('a lost node is locked out, even by a member that was offline, and a second
     )
   }
   expect((await back.client.history.showHistoryKey({})).id).toBe(newKey.id)
-  expect(await isLoggedIn(back, cookieAway)).toBe(false)
+  expect(await isLoggedIn(back, sessionAway)).toBe(false)
   // The new ones are those of the history and of the authority.
   expect(keysOf(back).filter((key) => !keysOf(w).includes(key)).length).toBeGreaterThanOrEqual(2)
 
-  const [newCookie, s3Key] = [await logIn(a, 'mira'), await a.client.s3.createKey({})]
+  const [newSession, s3Key] = [await logIn(a, 'mira'), await a.client.s3.createKey({})]
   expect(await b.client.cluster.remove({ peer: 'n2', lost: true })).toMatchObject({
     wasLost: true,
     revoked: [],
   })
-  expect([await isLoggedIn(a, newCookie), await s3KeysOf(a)]).toEqual([true, [s3Key.id]])
+  expect([await isLoggedIn(a, newSession), await s3KeysOf(a)]).toEqual([true, [s3Key.id]])
   expect((await a.client.cluster.showAuthority({})).current).toEqual(current)
 })
 

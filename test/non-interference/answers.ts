@@ -14,7 +14,7 @@ const TIMES = /(AtMs|UntilMs|[tT]imeMs|timeNs|HeardMs|ContactMs|^time|^expires)$
 const FREE_SPACE = /^(\w*\.usableBytes|quota\.(free|total|quota|relative))$/
 
 const HEADERS =
-  /^(date|last-modified|upload-expires|content-length|set-cookie|dps-version|x-amz-(copy-source-)?version-id|x-amz-id-2|(x-amz-|x-)request-id|lock-token|oc-fileid)$/
+  /^(date|last-modified|upload-expires|content-length|set-cookie|dps-page-key|dps-version|x-amz-(copy-source-)?version-id|x-amz-id-2|(x-amz-|x-)request-id|lock-token|oc-fileid)$/
 const ELEMENTS =
   /<((?:\w+:)?(?:LastModified|CreationDate|Initiated|\w*VersionId\w*|\w*UploadId\w*|RequestId|HostId|getlastmodified|creationdate|timeout))>[^<]+/g
 const IN_TEXTS = [

@@ -150,7 +150,7 @@ export class Draw {
     const { logins, url } = this.world
     const hasSession = this.chance(sessionShare)
     if (this.who === 'guest' || !hasSession) return { authorization: `Bearer ${this.token()}` }
-    return { cookie: logins[this.who].cookie, origin: url }
+    return { ...logins[this.who].session, origin: url }
   }
 
   token(): string {

@@ -10,6 +10,7 @@ import { randomBytes, seededRandom } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { jpegTakenAt } from '../support/photos.js'
 import { S3Client, sendAsIs, valuesOf } from '../support/s3-client.js'
+import { type Session, sessionOf } from '../support/sessions.js'
 import { eventually } from '../support/temp.js'
 
 /**
@@ -99,7 +100,7 @@ export class World {
   readonly told = new Values()
   /** What exists outside of the user's folders in this cluster. */
   readonly hidden = new Values()
-  readonly logins = {} as Record<Role, { token: string; cookie: string }>
+  readonly logins = {} as Record<Role, { token: string; session: Partial<Session> }>
   readonly links = { view: '', drop: '' }
   /** Keys of S3 for each path of the scope. */
   readonly keys: { path: string; role: Role; client: S3Client }[] = []
@@ -185,7 +186,7 @@ export class World {
    */
   async logIn(): Promise<void> {
     for (const role of ['reader', 'writer'] as const) {
-      let { cookie, token } = this.logins[role] ?? { cookie: '', token: '' }
+      let { session, token } = this.logins[role] ?? { session: {}, token: '' }
       const ask = (method: string, headers: object, body = {}) =>
         sendAsIs(
           `${this.url}/dps.api.v1.${method}`,
@@ -193,20 +194,19 @@ export class World {
           { 'content-type': 'application/json', origin: this.url, ...headers },
           JSON.stringify(body),
         )
-      if ((await ask('AccessService/WhoAmI', { cookie })).status !== 200) {
+      if ((await ask('AccessService/WhoAmI', session)).status !== 200) {
         const body = JSON.stringify({ user: role, password: PASSWORD })
-        const { headers } = await sendAsIs(`${this.url}/v1/session`, 'POST', {}, body)
-        cookie = headers.get('set-cookie')!.split(';')[0]!
+        session = sessionOf(await sendAsIs(`${this.url}/v1/session`, 'POST', {}, body))
       }
       if (
         (await ask('AccessService/WhoAmI', { authorization: `Bearer ${token}` })).status !== 200
       ) {
         const { text } = await (role === 'writer'
-          ? ask('DeviceService/AddAppDevice', { cookie }, { name: role })
-          : ask('AccessService/CreateToken', { cookie }, { label: role }))
+          ? ask('DeviceService/AddAppDevice', session, { name: role })
+          : ask('AccessService/CreateToken', session, { label: role }))
         token = JSON.parse(text).secret
       }
-      this.logins[role] = { cookie, token }
+      this.logins[role] = { session, token }
     }
   }
 

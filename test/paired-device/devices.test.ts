@@ -17,6 +17,7 @@ import {
 import { findNode } from '../../src/paired-device/search.js'
 import { DataDir } from '../../src/store/index.js'
 import { type LocalPeer, startPeer, startPeers } from '../support/nodes.js'
+import { sessionOf } from '../support/sessions.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 
 type Invitation = Parameters<ApiClient['devices']['inviteDevice']>[0]
@@ -305,16 +306,15 @@ test('only a user with write access can answer, and only for the changes that we
   expect(await answer(client, outdated)).toBe('NOT_FOUND')
   const password = 'a long password of mira'
   await client.access.setUser({ name: 'mira', password })
-  const post = (path: string, body: object, cookie = '') => {
-    const headers = { 'content-type': 'application/json', origin: node.api.url, cookie }
+  const post = (path: string, body: object, session = {}) => {
+    const headers = { 'content-type': 'application/json', origin: node.api.url, ...session }
     return fetch(node.api.url + path, { method: 'POST', headers, body: JSON.stringify(body) })
   }
-  const [cookie] = (await post('/v1/session', { user: 'mira', password })).headers.getSetCookie()
+  const session = sessionOf(await post('/v1/session', { user: 'mira', password }))
   const asMira = async (rights: { role: 'reader' | 'writer'; paths: string[] }) => {
     await client.access.setUser({ name: 'mira', ...rights })
     const body = { id, choice: 'SYNC_CHOICE_APPLY' }
-    return (await post('/dps.api.v1.DeviceService/AnswerQuestion', body, cookie!.split(';')[0]))
-      .status
+    return (await post('/dps.api.v1.DeviceService/AnswerQuestion', body, session)).status
   }
   expect(await asMira({ role: 'reader', paths: ['/mira'] })).toBe(403)
   expect(await asMira({ role: 'writer', paths: ['/mira/a/x', '/mira/b'] })).toBe(403)

@@ -7,6 +7,7 @@ import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import { connect, type Socket } from 'node:net'
 import { crc32, deflateSync } from 'node:zlib'
 import { CALLS_PREFACE, KIND } from '../../src/api-protocol/index.js'
+import { sessionOf } from './sessions.js'
 
 const MIB = 1024 * 1024
 const TOKENS = 4
@@ -98,7 +99,7 @@ async function prepare(url: string, ownersToken: string, name: string): Promise<
     const answer = await fetch(`${url}${path}`, { method, body, headers: all })
     const text = await answer.text()
     if (!answer.ok) throw new Error(`${path}: ${text}`)
-    return { text, cookie: answer.headers.get('set-cookie')?.split(';')[0] }
+    return { text, session: sessionOf(answer) }
   }
   const owner = { authorization: `Bearer ${ownersToken}` }
   const password = 'a password of its own'
@@ -108,10 +109,15 @@ async function prepare(url: string, ownersToken: string, name: string): Promise<
   const large = Buffer.concat(Array.from({ length: 6 }, (_, i) => Buffer.alloc(4 * MIB, i + 1)))
   await send('PUT', `/v1/files/own/large?chunkSizeBytes=${4 * MIB}`, large, owner)
   await send('PUT', '/v1/files/own/picture.png', blackPng(3800), owner)
-  const { cookie } = await send('POST', '/v1/session', JSON.stringify({ user: name, password }), {})
+  const { session } = await send(
+    'POST',
+    '/v1/session',
+    JSON.stringify({ user: name, password }),
+    {},
+  )
   const tokens: string[] = []
   for (let i = 0; i < TOKENS; i++) {
-    const { text } = await send('POST', '/dps.api.v1.AccessService/CreateToken', '{}', { cookie })
+    const { text } = await send('POST', '/dps.api.v1.AccessService/CreateToken', '{}', session)
     tokens.push(JSON.parse(text).secret)
   }
   return tokens

@@ -3,7 +3,16 @@
 import { readFileSync } from 'node:fs'
 import { afterAll, expect, test } from 'vitest'
 import { spawnNode } from '../support/processes.js'
-import { barriers, closeBrowser, hasBrowser, logIn, openDrive, openPage, row } from './browser.js'
+import {
+  barriers,
+  closeBrowser,
+  hasBrowser,
+  logIn,
+  openDrive,
+  openPage,
+  pageHeaders,
+  row,
+} from './browser.js'
 
 afterAll(closeBrowser)
 
@@ -26,10 +35,11 @@ test.skipIf(!hasBrowser)(
 
     const cookies = await page.context().cookies()
     const cookie = cookies.map(({ name, value }) => `${name}=${value}`).join('; ')
+    const { origin: _, ...pageKey } = await pageHeaders(page)
     const callFrom = async (from: object, method: string) => {
       const answer = await fetch(`${node.api}/dps.api.v1.DeviceService/${method}`, {
         method: 'POST',
-        headers: { cookie, 'content-type': 'application/json', ...from },
+        headers: { cookie, ...pageKey, 'content-type': 'application/json', ...from },
         body: JSON.stringify({ ticket: login.split('=')[1] }),
       })
       return answer.status

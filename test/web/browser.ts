@@ -192,6 +192,12 @@ export async function reloadAsks(page: Page): Promise<boolean> {
   return hasAsked
 }
 
+/** The headers with which a request counts as the page's own, given its cookies. */
+export async function pageHeaders(page: Page): Promise<Record<string, string>> {
+  const key = await page.evaluate(() => localStorage.getItem('page-key'))
+  return { origin: new URL(page.url()).origin, 'dps-page-key': key ?? '' }
+}
+
 /** Fills in the login form. */
 export async function logIn(page: Page, name: string, password: string): Promise<void> {
   await page.getByLabel('Name').fill(name)

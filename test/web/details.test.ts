@@ -10,6 +10,7 @@ import {
   hasBrowser,
   openDrive,
   openPage,
+  pageHeaders,
   putFiles,
   row,
 } from './browser.js'
@@ -43,10 +44,10 @@ test.skipIf(!hasBrowser)(
     await row(page, 'tax.pdf').getByTitle('Starred').waitFor()
     expect(await page.getByRole('row', { name: /\./ }).count()).toBe(1)
     for (const body of ['the second plan', 'the third plan'])
-      await page.evaluate(
-        async (body) => (await fetch('/v1/files/home/plan.txt', { method: 'PUT', body })).text(),
-        body,
-      )
+      await page.request.put(`${node.api}/v1/files/home/plan.txt`, {
+        data: body,
+        headers: await pageHeaders(page),
+      })
     await page.getByPlaceholder('Search').fill('p?an.*')
     await row(page, 'plan.txt').click()
     const details = page.getByRole('complementary', { name: 'Details' })

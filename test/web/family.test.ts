@@ -177,7 +177,8 @@ describe.skipIf(!hasBrowser)('a family', () => {
         expect(items.join()).not.toMatch(/Rename|Move|Delete/)
       }
       const statuses = await page.evaluate(`Promise.all(['GET', 'PUT', 'DELETE'].map(
-        async (method) => (await fetch('/v1/files/photos/beach.txt', { method })).status))`)
+        async (method) => (await fetch('/v1/files/photos/beach.txt',
+          { method, headers: { 'dps-page-key': localStorage['page-key'] } })).status))`)
       expect(statuses).toEqual([200, 403, 403])
       expect(await (await requestFile(node, '/photos/beach.txt')).text()).toBe('a beach')
       // The browser itself reports each request that fails.

@@ -17,6 +17,7 @@ import {
   logIn,
   openDrive,
   openPage,
+  pageHeaders,
   putFiles,
   reloadAsks,
   requestFile,
@@ -187,12 +188,16 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     const { page } = await openPage(`${node.api}/#/in`)
     await logIn(page, 'kim', kim)
     const folder = writeLetters(...[...'abcdefgh'].map((name) => `${name}.txt`))
+    const switchUser = async () => {
+      const data = { user: 'noor', password: noor }
+      const answer = await page.request.post(`${node.api}/v1/session`, { data })
+      const key = answer.headers()['dps-page-key']!
+      await page.evaluate((key) => localStorage.setItem('page-key', key), key)
+    }
     // The first files are on their way when the login changes.
     let switched: Promise<unknown> | undefined
     await page.route(/\/v1\/files\//, async (route) => {
-      switched ??= page.request.post(`${node.api}/v1/session`, {
-        data: { user: 'noor', password: noor },
-      })
+      switched ??= switchUser()
       await switched
       await route.continue().catch(() => {})
     })
@@ -311,7 +316,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     const id = /dpsUploadId (\S+)/.exec((await sending).headers()['upload-metadata']!)![1]!
     const address = `${node.api}/v1/uploads/${atob(id)}`
     const status = async () =>
-      (await page.request.head(address, { headers: { origin: node.api } })).status()
+      (await page.request.head(address, { headers: await pageHeaders(page) })).status()
     await page
       .getByRole('img', { name: /^([2-9]|\d\d) %$/ })
       .first()
@@ -333,7 +338,7 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     const unblock = await block(page, /diary/)
     await drop(page, join(writeLetters('diary.txt'), 'diary.txt'))
     await untilWaiting(page)
-    await page.request.delete(`${node.api}/v1/session`, { headers: { origin: node.api } })
+    await page.request.delete(`${node.api}/v1/session`, { headers: await pageHeaders(page) })
     await page.getByText('Your session has ended').waitFor()
     await unblock()
     await logIn(page, 'noor', noor)

@@ -10,6 +10,7 @@ import {
   openAdvanced,
   openDrive,
   openPage,
+  pageHeaders,
   putFiles,
   row,
 } from './browser.js'
@@ -230,7 +231,10 @@ test.skipIf(!hasBrowser)(
     await guest.getByRole('button', { name: 'Open' }).click()
     // The beginning of the text is the preview.
     await guest.getByText('a house').waitFor()
-    const read = () => guest.evaluate(async (url) => (await fetch(url)).status, file)
+    const download = await guest.getByRole('link', { name: /^Download/ }).getAttribute('href')
+    const read = async (url = download!) =>
+      await guest.evaluate(async (url) => (await fetch(url)).status, url)
+    expect(await read(file), 'the cookie alone').toBe(403)
     expect(await read()).toBe(200)
 
     await page.getByRole('button', { name: 'Close' }).click()
@@ -348,7 +352,7 @@ test.skipIf(!hasBrowser)(
     for (const data of [{ label: 'backup' }, { share: 'SHARE_KIND_VIEW', paths: ['/'] }]) {
       await laptop.request.post(`${node.api}/dps.api.v1.AccessService/CreateToken`, {
         data,
-        headers: { origin: node.api },
+        headers: await pageHeaders(laptop),
       })
     }
     const { page, errors } = await openAccount({ width: 390, height: 844 })

@@ -23,6 +23,7 @@ import { DpsError } from '../../base/index.js'
 import type { HttpCall, HttpRequest, HttpResponse } from '../http/http.js'
 import { hasTls, hostOf } from '../http/senders.js'
 import type { BrowserSessions } from './browser-sessions.js'
+import { provesPageKey } from './page-key.js'
 import { NOBODY, OWNER, type Principal, STRANGER } from './principal.js'
 import type { Principals } from './principals.js'
 import { sessionSecretOf } from './session-cookie.js'
@@ -51,7 +52,7 @@ export interface AccessControlInit {
    * Origins of other web pages that may call the API, for example `http://localhost:5173`.
    */
   allowedOrigins?: readonly string[] | undefined
-  sessions: Pick<BrowserSessions, 'use'>
+  sessions: Pick<BrowserSessions, 'use' | 'pageKeyOf'>
   principals: Pick<Principals, 'ofSession' | 'ofToken'>
 }
 
@@ -64,7 +65,7 @@ export class AccessControl {
   readonly #hosts: Set<string>
   readonly #origins: Set<string>
   readonly #isAnyAddress: () => boolean
-  readonly #sessions: Pick<BrowserSessions, 'use'>
+  readonly #sessions: Pick<BrowserSessions, 'use' | 'pageKeyOf'>
   readonly #principals: Pick<Principals, 'ofSession' | 'ofToken'>
 
   constructor(init: AccessControlInit) {
@@ -119,8 +120,8 @@ export class AccessControl {
   }
 
   /**
-   * Authenticates a request by its bearer token or session cookie, and returns the principal that
-   * sent it.
+   * Authenticates a request by its bearer token, or by its session cookie and page key, and returns
+   * the principal that sent it.
    */
   principalOf(http: HttpCall): Principal {
     const { request } = http
@@ -130,6 +131,7 @@ export class AccessControl {
     }
     const secret = sessionSecretOf(request)
     if (secret === undefined || !isSentByOwnPage(http)) return NOBODY
+    if (!provesPageKey(http, this.#sessions.pageKeyOf(secret))) return NOBODY
     const session = this.#sessions.use(secret)
     const expected = request.headers[EXPECTED_USER_HEADER]
     if (expected !== undefined && expected !== (session?.user ?? '-')) return NOBODY
@@ -201,10 +203,10 @@ const EXPOSED_HEADERS = [
 ].join(', ')
 
 /**
- * Returns whether the request comes from a page of this node, in which case its cookie can be
- * trusted. Browsers also attach the cookie to requests from other pages on this machine, regardless
- * of their port. The `Sec-Fetch-Site` and `Origin` headers identify the initiating page; `GET` and
- * `HEAD` requests may omit `Origin`.
+ * Returns whether the request comes from a page of this node, as far as a browser tells.
+ * Browsers also attach the cookie to requests from other pages on this machine, which must not load
+ * a signed URL that they have learned. The `Sec-Fetch-Site` and `Origin` headers identify the
+ * initiating page; `GET` and `HEAD` requests may omit `Origin`.
  */
 function isSentByOwnPage({ request, sender }: HttpCall): boolean {
   const { headers, method = '' } = request

@@ -1,14 +1,14 @@
 /**
  * Browser sessions. The owner opens a URL with a one-time code, or a user enters a password. The
  * page exchanges either one for a session, and the browser then sends the session secret in a
- * cookie that scripts can't read.
+ * cookie that scripts can't read, and the page adds the session's page key.
  *
  * Sessions survive a restart of the node, but codes don't. A session is valid only on the node that
  * created it. User sessions are also registered in the cluster state, and removing one from there
  * revokes it. If there is no quorum at login, the session is registered later.
  */
 
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash, createHmac, randomBytes } from 'node:crypto'
 import { LRUCache } from 'lru-cache'
 import {
   type AbortOptions,
@@ -80,6 +80,11 @@ interface BrowserSession {
   from: string
   createdMs: number
   usedMs: number
+  /**
+   * Random value from which the page key is derived together with the session's secret, so that
+   * neither the cookie nor the database reveals the key. A stored session without one is closed.
+   */
+  salt?: string
   /**
    * The session's user, or undefined for the node's owner. `version` is the user's `loginVersion`
    * at the time of login.
@@ -218,6 +223,7 @@ export class BrowserSessions {
       from,
       createdMs: nowMs,
       usedMs: nowMs,
+      salt: newSecret(),
       ...(user && { user }),
     }
     this.#sessions.set(hash(secret), session)
@@ -265,11 +271,17 @@ export class BrowserSessions {
 
   #isOpen(session: BrowserSession): boolean {
     const { people, clock } = this.#components
-    if (hasEnded(session, clock.now())) return false
+    if (session.salt === undefined || hasEnded(session, clock.now())) return false
     if (session.user === undefined) return true
     if (session.isListed) return this.#isInList(session)
     const user = people.user(session.user.name)
     return user !== undefined && loginVersion(user) === session.user.version
+  }
+
+  /** Returns the page key that belongs to a session's secret, or an empty string if there is none. */
+  pageKeyOf(secret: string): string {
+    const salt = this.#sessions.get(hash(secret))?.salt
+    return salt === undefined ? '' : createHmac('sha256', salt).update(secret).digest('base64url')
   }
 
   /**

@@ -13,7 +13,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { EXPECTED_USER_HEADER } from '../../api-protocol/index.js'
+import { EXPECTED_USER_HEADER, PAGE_KEY_HEADER } from '../../api-protocol/index.js'
 import {
   type CommandForm,
   DpsError,
@@ -30,6 +30,7 @@ import { setSessionCookie } from '../access/session-cookie.js'
 import { smallJson } from '../http/body.js'
 import { type HttpCall, SANDBOXED, sendError, sendJson, sendNothing } from '../http/http.js'
 import { splitOnce } from '../http/split-once.js'
+import { parseTarget } from '../http/target.js'
 import { serveWebApp, withoutPaths } from '../routes/web-app.js'
 import { PREFIX, pathIn } from '../webdav/request.js'
 import { sendDavError } from '../webdav/send-error.js'
@@ -165,11 +166,14 @@ export class DeviceProxy {
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const [path, search] = splitOnce(request.url ?? '', '?')
+    const target = parseTarget(request.url)
+    const { path, query, signature } = target
+    // The signature is this listener's credential, so the node must not receive it.
+    if (signature !== undefined) request.url = query.size === 0 ? path : `${path}?${query}`
     const origin = `http://${request.headers.host?.toLowerCase().replace(/:80$/, '')}`
     const sender = { address: HOST, origin, isSecure: false, isLocal: false }
     const connection = this.#connections.addResponse(request.socket, response)
-    const call = { request, response, sender, path, query: new URLSearchParams(search), connection }
+    const call = { request, response, sender, ...target, connection }
     const isDav = `${path}/`.startsWith(`${PREFIX}/`)
     response.on('error', () => {})
     response.setHeader('content-security-policy', SANDBOXED)
@@ -259,6 +263,7 @@ export class DeviceProxy {
       if (failureOf(error).code === 'UNAUTHENTICATED') throw error
     })
     setSessionCookie(call, secret)
+    call.response.setHeader(PAGE_KEY_HEADER, this.#sessions.pageKeyOf(secret))
     sendNothing(call.response)
   }
 

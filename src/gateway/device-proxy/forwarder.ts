@@ -7,7 +7,7 @@ import {
   type ServerResponse,
 } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { ACCEPT_ERROR_HEADER } from '../../api-protocol/index.js'
+import { ACCEPT_ERROR_HEADER, PAGE_KEY_HEADER } from '../../api-protocol/index.js'
 import { DpsError, freeParsed, toDpsError } from '../../base/index.js'
 import { endEarly } from '../http/http.js'
 
@@ -20,6 +20,7 @@ const HOP_BY_HOP = ['connection', 'keep-alive', 'proxy-connection', 'te', 'trail
 const NOT_SENT = new Set([
   ...HOP_BY_HOP,
   'cookie',
+  PAGE_KEY_HEADER,
   'origin',
   // Trailers are not forwarded, so a failed download must abort its connection instead.
   ACCEPT_ERROR_HEADER,

@@ -34,6 +34,8 @@ export interface HttpCall {
   /** Path without the query, still percent-encoded. */
   readonly path: string
   readonly query: URLSearchParams
+  /** The signature that a page has added to the URL in place of its page key. */
+  readonly signature?: string | undefined
   /**
    * Ends the response with an error after its headers have been sent. A handler sets this if its
    * format can carry such an error.

@@ -9,7 +9,8 @@
  * replaces an existing file, and counts against the link's limits.
  *
  * If the link has a password, the first response is `{"needsPassword":true}`.
- * `POST /v1/share/<secret>` with `{"password":"…"}` exchanges the password for a cookie.
+ * `POST /v1/share/<secret>` with `{"password":"…"}` exchanges the password for a cookie and its
+ * page key.
  */
 
 import { DpsError, toDpsError } from '../../base/index.js'
@@ -58,10 +59,10 @@ export function guestRoutes(components: GuestRoutesComponents): Route[] {
   const route = (prefix: string) => ({
     path: `${prefix}/*`,
     paths: () => [],
-    authenticate: async ({ path, request }: HttpCall) => {
-      const secret = segments(path, prefix)[0] ?? ''
+    authenticate: async (http: HttpCall) => {
+      const secret = segments(http.path, prefix)[0] ?? ''
       const find = () => {
-        const guest = principals.ofLink(secret, (link) => passwords.isUnlocked(request, link))
+        const guest = principals.ofLink(secret, (link) => passwords.isUnlocked(http, link))
         return guest && !people.isMissing(people.token(guest.token!)!.paths[0]!) ? guest : undefined
       }
       const known = find()

@@ -23,7 +23,7 @@ import {
 } from '../http/http.js'
 import { H2_WINDOW_BYTES } from '../http/listener.js'
 import type { Senders } from '../http/senders.js'
-import { splitOnce } from '../http/split-once.js'
+import { parseTarget } from '../http/target.js'
 import {
   type AwaitedClient,
   type CallMemory,
@@ -69,9 +69,8 @@ export class HttpServer {
    * @param onAccepted called when the client may start sending the request body
    */
   handle(request: HttpRequest, response: HttpResponse, onAccepted?: () => void): void {
-    const [path, search] = splitOnce(request.url ?? '', '?')
     const sender = this.#components.senders.of(request)
-    const http: HttpCall = { request, response, sender, path, query: new URLSearchParams(search) }
+    const http: HttpCall = { request, response, sender, ...parseTarget(request.url) }
     const route = this.#components.routes.find(http)
     const timeoutMs = timeoutOf(request)
     const connection = this.#components.connections.addResponse(request.socket, response)

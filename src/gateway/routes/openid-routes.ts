@@ -4,6 +4,8 @@
  * `GET /v1/openid` returns the provider's name. `GET /v1/openid/login` redirects the browser to the
  * provider, which sends it back to `/v1/openid/callback`, where a session is created.
  */
+import { createHash } from 'node:crypto'
+import { PAGE_KEY_ITEM } from '../../api-protocol/index.js'
 import { DpsError, toDpsError } from '../../base/index.js'
 import type { BrowserSessions } from '../access/browser-sessions.js'
 import type { OpenIdLogins } from '../access/openid.js'
@@ -20,7 +22,7 @@ const COOKIE = 'dps-openid'
 
 export interface OpenIdRoutesComponents {
   openId: OpenIdLogins | undefined
-  sessions: Pick<BrowserSessions, 'openFor'>
+  sessions: Pick<BrowserSessions, 'openFor' | 'pageKeyOf'>
   people: Pick<UserControl, 'user'>
 }
 
@@ -68,10 +70,12 @@ export function openIdRoutes({ openId, sessions, people }: OpenIdRoutesComponent
         }
         call.subject = name
         const browser = { from: call.from, userAgent: request.headers['user-agent'] }
-        setSessionCookie(http, await sessions.openFor(user, browser))
-        // An HTTP redirect would still count as a cross-site navigation from the provider, so the
-        // browser would not send the session cookie.
-        sendPage(response, '<meta http-equiv="refresh" content="0;url=/"><title>Logged in</title>')
+        const secret = await sessions.openFor(user, browser)
+        setSessionCookie(http, secret)
+        // A page stores the key, because a redirect would leave it in the browser's history.
+        const script = `localStorage.setItem('${PAGE_KEY_ITEM}','${sessions.pageKeyOf(secret)}')`
+        const page = '<meta http-equiv="refresh" content="0;url=/"><title>Logged in</title>'
+        sendPage(response, page, { script })
       },
       sendError: sendErrorPage,
     },
@@ -90,12 +94,21 @@ function sendErrorPage({ response }: HttpCall, error: DpsError): void {
   sendPage(
     response,
     `<title>Not logged in</title><h1>Not logged in</h1>${text.join('')}<p><a href="/">Back to login</a>`,
-    401,
+    { status: 401 },
   )
 }
 
-function sendPage(response: HttpCall['response'], body: string, status = 200): void {
-  const head = '<!doctype html><html lang="en"><meta charset="utf-8">'
-  response.setHeader('content-security-policy', "default-src 'none'; frame-ancestors 'none'")
+function sendPage(
+  response: HttpCall['response'],
+  body: string,
+  { status = 200, script }: { status?: number; script?: string },
+): void {
+  let head = '<!doctype html><html lang="en"><meta charset="utf-8">'
+  let policy = "default-src 'none'; frame-ancestors 'none'"
+  if (script !== undefined) {
+    head += `<script>${script}</script>`
+    policy += `; script-src 'sha256-${createHash('sha256').update(script).digest('base64')}'`
+  }
+  response.setHeader('content-security-policy', policy)
   send(response, status, 'text/html', `${head}${body}`)
 }

@@ -1,12 +1,13 @@
 /**
  * Browser login and logout.
  *
- * `POST /v1/session` issues a session cookie in exchange for a one-time code (`{"code":"…"}`), a
- * password (`{"user":"…","password":"…"}`) or a passkey. `GET /v1/passkeys` returns the challenge
- * for a passkey to sign. `DELETE /v1/session` closes the session. `GET /v1/session` responds with
- * 204 if there is a session, and 401 otherwise.
+ * `POST /v1/session` issues a session cookie and its page key for a one-time code
+ * (`{"code":"…"}`), a password (`{"user":"…","password":"…"}`) or a passkey.
+ * `GET /v1/passkeys` returns the challenge for a passkey to sign. `DELETE /v1/session` closes the
+ * session. `GET /v1/session` responds with 204 if there is a session, and 401 otherwise.
  */
 
+import { PAGE_KEY_HEADER } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import type { Browser, BrowserSessions } from '../access/browser-sessions.js'
 import { deviceOf, rememberDevice } from '../access/device-cookie.js'
@@ -24,7 +25,7 @@ import type { Route } from './routes.js'
 const PATH = '/v1/session'
 
 export interface SessionRoutesComponents {
-  sessions: Pick<BrowserSessions, 'open' | 'openFor' | 'close'>
+  sessions: Pick<BrowserSessions, 'open' | 'openFor' | 'pageKeyOf' | 'close'>
   people: Pick<UserControl, 'user'>
   limits: LoginLimits
   passkeys: Passkeys
@@ -109,6 +110,7 @@ export function sessionRoutes({
               ? await openForPasskey(login, { ...browser, host })
               : await openForPassword({ ...login, device }, browser)
         setSessionCookie(http, secret)
+        http.response.setHeader(PAGE_KEY_HEADER, sessions.pageKeyOf(secret))
         rememberDevice(http, password, PATH)
         sendNothing(http.response)
       },

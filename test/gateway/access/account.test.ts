@@ -7,6 +7,7 @@ import { expect, test } from 'vitest'
 import { ApiClient } from '../../../src/client/index.js'
 import { cli } from '../../cli/support.js'
 import { type LocalPeer, startPeer, startPeers } from '../../support/nodes.js'
+import { sessionOf } from '../../support/sessions.js'
 import { cleanUp, eventually } from '../../support/temp.js'
 
 const PASSWORD = 'the planted password'
@@ -22,8 +23,8 @@ async function browserAt({ node, client }: LocalPeer, password = PASSWORD) {
     body,
     headers: { 'user-agent': FIREFOX },
   })
-  const cookie = login.headers.get('set-cookie')?.split(';')[0] ?? ''
-  const headers = { cookie, origin: url, 'content-type': 'application/json' }
+  const session = sessionOf(login)
+  const headers = { ...session, origin: url, 'content-type': 'application/json' }
   const call = async (method: string, message = {}) => {
     const init = { method: 'POST', headers, body: JSON.stringify(message) }
     return JSON.parse(await (await fetch(`${url}/dps.api.v1.AccessService/${method}`, init)).text())
@@ -39,7 +40,7 @@ async function browserAt({ node, client }: LocalPeer, password = PASSWORD) {
   }
   const isIn = async () => (await call('WhoAmI')).user === 'mira'
   const logOut = () => fetch(`${url}/v1/session`, { method: 'DELETE', headers })
-  return { call, follow, isIn, logOut, cookie }
+  return { call, follow, isIn, logOut, cookie: session.cookie }
 }
 
 function clientOf({ node }: LocalPeer, token: string): ApiClient {

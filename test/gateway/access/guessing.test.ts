@@ -6,7 +6,7 @@ import { LinkPasswords } from '../../../src/gateway/access/link-passwords.js'
 import { LoginLimits } from '../../../src/gateway/access/login-limits.js'
 import { hashPassword, verifyPassword } from '../../../src/gateway/access/passwords.js'
 import type { AccessToken, PasswordHash } from '../../../src/metadata/index.js'
-import { callWith, outcomeOf, requestAfter } from './http-calls.js'
+import { callAfter, callWith, outcomeOf } from './http-calls.js'
 
 /** With a low cost, which takes no time. */
 function hashOf(password: string): PasswordHash {
@@ -90,7 +90,7 @@ test('a device cookie is valid until the password changes', () => {
   const login = callWith()
   rememberDevice(login.http, hashOf('old'), '/')
   expect(login.sent['set-cookie']).toContain('Max-Age=34560000;')
-  const request = requestAfter(login)
+  const request = callAfter(login).request
   const id = deviceOf(request, hashOf('old'))
   expect(id).toBeDefined()
   for (const password of [hashOf('new'), undefined])
@@ -109,18 +109,21 @@ test("a link's password unlocks that link until the password changes", async () 
   const links = new LinkPasswords(world().limits)
   const link = { id: 'a', password: hashOf('right') } as AccessToken
   const guest = callWith()
-  expect(links.isUnlocked(guest.http.request, { id: 'free' } as AccessToken)).toBe(true)
+  expect(links.isUnlocked(guest.http, { id: 'free' } as AccessToken)).toBe(true)
   const open = (password: string) => links.open(guest.http, { link, password })
   await expect(open('wrong')).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
-  expect(links.isUnlocked(requestAfter(guest), link)).toBe(false)
+  expect(links.isUnlocked(callAfter(guest), link)).toBe(false)
   for (let at = 0; at < 11; at++) await open('right')
-  const request = requestAfter(guest)
-  expect(links.isUnlocked(request, link)).toBe(true)
+  const call = callAfter(guest)
+  expect(links.isUnlocked(call, link)).toBe(true)
   const restarted = new LinkPasswords(world().limits)
-  expect(restarted.isUnlocked(request, link)).toBe(true)
-  expect(links.isUnlocked(request, { ...link, password: hashOf('new') })).toBe(false)
-  const renamed = callWith({ cookie: request.headers.cookie!.replace('link-a', 'link-b') })
-  expect(links.isUnlocked(renamed.http.request, { ...link, id: 'b' })).toBe(false)
+  expect(restarted.isUnlocked(call, link)).toBe(true)
+  expect(links.isUnlocked(call, { ...link, password: hashOf('new') })).toBe(false)
+  const [cookie, key] = [call.request.headers.cookie!, guest.sent['dps-page-key']!]
+  const renamed = callWith({ cookie: cookie.replace('link-a', 'link-b'), 'dps-page-key': key })
+  expect(links.isUnlocked(renamed.http, { ...link, id: 'b' })).toBe(false)
+  expect(links.isUnlocked(callWith({ cookie }).http, link)).toBe(false)
+  expect(links.isUnlocked(callWith({ 'dps-page-key': key }).http, link)).toBe(false)
   for (let at = 0; at < 10; at++) await open('wrong').catch(() => {})
   await expect(open('right')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
 })

@@ -18,8 +18,9 @@ export function callWith(headers: Record<string, string> = {}, method = 'GET', i
 }
 
 /** The next request of a browser that has got this answer. */
-export function requestAfter({ sent }: ReturnType<typeof callWith>): HttpCall['request'] {
-  return callWith({ cookie: sent['set-cookie']?.split(';')[0] ?? '' }).http.request
+export function callAfter({ sent }: ReturnType<typeof callWith>): HttpCall {
+  const cookie = sent['set-cookie']?.split(';')[0] ?? ''
+  return callWith({ cookie, 'dps-page-key': sent['dps-page-key'] ?? '' }).http
 }
 
 /** The code of the error, or `allowed`. */

@@ -6,6 +6,7 @@ import { OpenFiles } from '../../../src/drive/index.js'
 import { collect } from '../../support/files.js'
 import { startPeer } from '../../support/nodes.js'
 import { sendAsIs } from '../../support/s3-client.js'
+import { sessionOf } from '../../support/sessions.js'
 import { cleanUp } from '../../support/temp.js'
 
 const password = 'a long enough password'
@@ -26,7 +27,7 @@ async function drive() {
       {},
       JSON.stringify({ user, password }),
     )
-    const session = { cookie: login.headers.get('set-cookie')!.split(';')[0]!, origin: url }
+    const session = { ...sessionOf(login), origin: url }
     const send = (method: string, target: string, headers = {}, body = '') =>
       sendAsIs(url + target, method, { ...session, ...headers }, body)
     const call = async (method: string, request = {}) => {

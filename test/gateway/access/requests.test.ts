@@ -14,7 +14,10 @@ function accessWith(init: Partial<AccessControlInit> = {}) {
   return new AccessControl({
     token: 'secret',
     host: '127.0.0.1',
-    sessions: { use: (secret) => (secret.startsWith('open') ? SESSION : undefined) },
+    sessions: {
+      use: (secret) => (secret.startsWith('open') ? SESSION : undefined),
+      pageKeyOf: () => 'key',
+    },
     principals: { ofToken: () => undefined, ofSession: () => BROWSER },
     ...init,
   })
@@ -82,7 +85,9 @@ test.each<[method: string, headers: Record<string, string>, sender: string]>([
   ['POST', { cookie, origin: ORIGIN }, BROWSER.name],
   ['POST', { cookie, origin: 'http://localhost:1' }, NOBODY.name],
 ])('%s with %j comes from: %s', (method, headers, sender) => {
-  expect(accessWith().principalOf(callWith(headers, method).http).name).toBe(sender)
+  expect(
+    accessWith().principalOf(callWith({ ...headers, 'dps-page-key': 'key' }, method).http).name,
+  ).toBe(sender)
 })
 
 test('scripts and other sites cannot get the session cookie', () => {

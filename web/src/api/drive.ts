@@ -1,5 +1,6 @@
 /** API calls for files, folders and the node's status. */
 import type { ResponseOf } from './messages'
+import { signed } from './page-key'
 import { ApiError, apiErrorOf, call, request, stream } from './rpc'
 
 export interface Entry {
@@ -353,5 +354,7 @@ export type EntryAddress = Pick<Entry, 'path' | 'cid' | 'at' | 'past' | 'guestUr
  * file when its content changes.
  */
 export function viewUrl(entry: EntryAddress): string {
-  return entry.guestUrl ?? `${contentUrl(entry)}#${entry.cid}`
+  return entry.guestUrl === undefined
+    ? `${signed(contentUrl(entry))}#${entry.cid}`
+    : signed(entry.guestUrl)
 }

@@ -2,16 +2,17 @@
  * API calls for the thumbnails, previews and capture times that the node derives from photos and
  * videos.
  */
-import { type Entry, type EntryAddress, viewUrl } from './drive'
+import { contentUrl, type Entry, type EntryAddress } from './drive'
+import { signed } from './page-key'
 import { request } from './rpc'
 
 /** Returns the URL of a JPEG thumbnail or preview of the file. */
 export function scaledUrl(entry: EntryAddress, size: 'thumbnail' | 'preview'): string {
-  if (entry.guestUrl !== undefined) return `${entry.guestUrl}?${size}`
-  const { pathname, searchParams } = new URL(viewUrl(entry), location.href)
+  if (entry.guestUrl !== undefined) return signed(`${entry.guestUrl}?${size}`)
+  const { pathname, searchParams } = new URL(contentUrl(entry), location.href)
   searchParams.set('cid', entry.cid)
   if (size === 'preview') searchParams.set('preview', '')
-  return `${pathname.replace('/v1/files', '/v1/thumbnails')}?${searchParams}`
+  return signed(`${pathname.replace('/v1/files', '/v1/thumbnails')}?${searchParams}`)
 }
 
 /**

@@ -9,6 +9,7 @@ import {
   toJson,
   type UnaryMethod,
 } from './messages'
+import { keepPageKey, pageKeyHeader } from './page-key'
 
 /** An error that the node returned, or a failure to reach the node. */
 export class ApiError extends Error {
@@ -95,13 +96,16 @@ export const unauthenticatedListeners = new Set<() => void>()
  * responds with an error.
  */
 export async function request(url: string, init: RequestInit): Promise<Response> {
+  const headers = new Headers(init.headers)
+  for (const [name, value] of Object.entries(pageKeyHeader(url))) headers.set(name, value)
   let response: Response
   try {
-    response = await fetch(url, init)
+    response = await fetch(url, { ...init, headers })
   } catch (cause) {
     init.signal?.throwIfAborted()
     throw Object.assign(new ApiError('offline', 'The drive is not responding.'), { cause })
   }
+  keepPageKey(url, response)
   const since = response.headers.get('dps-stale-since')
   if (since !== null) for (const listener of staleReadListeners) listener(Date.parse(since))
   if (response.ok) return response

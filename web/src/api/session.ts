@@ -1,7 +1,7 @@
 /**
  * API calls for logging in and out. `dps-node web` opens the app with a one-time code in the URL
  * fragment, which browsers never send to a server. The node exchanges that code, or a name and
- * password, for a cookie that scripts can't read.
+ * password, for a cookie that scripts can't read, and a page key that only this origin can.
  */
 import type { CommandForm } from '../../../src/base/command-form'
 import { request } from './rpc'

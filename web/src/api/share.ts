@@ -1,5 +1,6 @@
 /** API calls for guests who have opened a shared link. */
 import { type Entry, readBytes } from './drive'
+import { signed } from './page-key'
 import { request } from './rpc'
 import { sendBody, type UploadOptions } from './upload'
 
@@ -68,9 +69,9 @@ export function guestEntries(link: string, folder: string, { entries, isFile }: 
 /** Returns the URL that downloads files from one folder of a link, as a zip if there are several. */
 export function guestDownloadUrl(link: string, files: readonly Entry[]): string {
   const { path, name, guestUrl } = files[0]!
-  if (files.length === 1) return `${guestUrl}?download`
+  if (files.length === 1) return signed(`${guestUrl}?download`)
   const only = new URLSearchParams(files.map((file) => ['only', file.name]))
-  return sharedUrl(link, path.slice(0, -name.length), `?zip&${only}`)
+  return signed(sharedUrl(link, path.slice(0, -name.length), `?zip&${only}`))
 }
 
 /** Uploads a file through an upload-only guest link. */

@@ -6,6 +6,7 @@
 import { fileIdOf } from '../file-id/file-id'
 import { type Entry, fileUrl, mtimeNsOf, readBytes, statPath } from './drive'
 import { type Sending, uploadOrCopyExisting } from './known'
+import { pageKeyHeader } from './page-key'
 import { ApiError, codeOf, errorOf, meansBusy, request } from './rpc'
 
 export interface UploadOptions {
@@ -259,7 +260,8 @@ export function sendBody(
     if (signal.aborted) return reject(signal.reason)
     const sending = new XMLHttpRequest()
     sending.open(method, url)
-    for (const [name, value] of Object.entries(headers)) sending.setRequestHeader(name, value)
+    for (const [name, value] of Object.entries({ ...headers, ...pageKeyHeader(url) }))
+      sending.setRequestHeader(name, value)
     sending.upload.onprogress = ({ loaded }) => onProgress(loaded)
     sending.onerror = () => reject(ApiError.connectionLost())
     sending.onload = () => {

@@ -1,6 +1,7 @@
 /** The page for guests with a link. It shows either the shared files or an upload area. */
 import { type FormEvent, useEffect, useMemo, useRef, useState } from 'react'
 import { type Entry, namesOf, viewUrl } from '../api/drive'
+import { signed } from '../api/page-key'
 import { ApiError } from '../api/rpc'
 import {
   guestDownloadUrl,
@@ -156,7 +157,7 @@ export function Share({ link }: { link: string }) {
           {!canAdd && entries.length > 0 && (
             <a
               className="btn main"
-              href={sharedUrl(link, folder, share.isFile ? '?download' : '?zip')}
+              href={signed(sharedUrl(link, folder, share.isFile ? '?download' : '?zip'))}
             >
               <Icon name="download" />
               {share.isFile ? 'Download' : 'Download all'}

@@ -1,5 +1,6 @@
 /** Resolves the addresses of a note's pictures. */
 import { contentUrl, type Entry, namesOf } from '../api/drive'
+import { signed } from '../api/page-key'
 import { scaledUrl } from '../api/pictures'
 import { IMAGES, isHeic } from './kinds'
 
@@ -17,7 +18,7 @@ export function pictureUrls(href: string, note: NotePlace): string[] {
   if (EMBEDDED.test(href)) return [href]
   const file = resolve(href, note)
   if (file === undefined) return []
-  const original = file.guestUrl ?? contentUrl(file)
+  const original = signed(file.guestUrl ?? contentUrl(file))
   return isHeic(file.path) ? [scaledUrl({ ...file, cid: '' }, 'preview'), original] : [original]
 }
 

@@ -1,5 +1,6 @@
 /** Starts browser downloads. Folders and multiple selections are downloaded as zip files. */
 import { contentUrl, type Entry, fileUrl, parentOf } from '../api/drive'
+import { signed } from '../api/page-key'
 import { plural } from '../ui/format'
 import { filesOf } from './items'
 import { person, refusalToUse } from './person'
@@ -41,8 +42,11 @@ function downloadFrom(chosen: readonly Entry[]): void {
   const link = document.createElement('a')
   if (chosen.length > 1) {
     const names = chosen.map(({ name }) => `&only=${encodeURIComponent(name)}`).join('')
-    link.href = `${fileUrl(parentOf(first.path))}?zip${names}`
-  } else link.href = first.kind === 'directory' ? `${fileUrl(first.path)}?zip` : contentUrl(first)
+    link.href = signed(`${fileUrl(parentOf(first.path))}?zip${names}`)
+  } else
+    link.href = signed(
+      first.kind === 'directory' ? `${fileUrl(first.path)}?zip` : contentUrl(first),
+    )
   if (link.href.length > URL_CHARACTERS_MAX) {
     showToast('Too many items to download at once. Select fewer, or download the whole folder.')
     return
