@@ -57,6 +57,7 @@ const NEEDS = [
   apt("the erasure code of Intel's ISA-L", 'libisal-dev', () => existsSync('/usr/include/isa-l.h')),
   program('the web app in a browser', 'chromium'),
   program('thumbnails of videos', 'ffmpeg'),
+  program('thumbnails of videos', 'bwrap', 'bubblewrap'),
   program('a browser that trusts a node', 'certutil', 'libnss3-tools'),
   program('certificates through a relay', 'pebble'),
   program('reverse proxies', 'nginx'),

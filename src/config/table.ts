@@ -282,6 +282,12 @@ const TABLE: Table = {
       fallback: '',
       shape: text.path,
     },
+    unsandboxedFfmpeg: {
+      key: 'photos.unsandboxed_ffmpeg',
+      doc: 'Run ffmpeg for video thumbnails even if it cannot be sandboxed with bubblewrap. Anybody who can upload a video could then use a bug in ffmpeg to take over the node.',
+      fallback: false,
+      shape: boolean,
+    },
   },
   openid: {
     issuer: {

@@ -231,6 +231,12 @@ export interface ApiServerInit extends SendersInit {
    */
   decodersDir?: string | undefined
   /**
+   * Whether ffmpeg may read videos without a sandbox if there is none that works.
+   *
+   * @default false
+   */
+  allowsUnsandboxedFfmpeg?: boolean | undefined
+  /**
    * Peer id of this node. If set, the capture times of the photos stored on this node are indexed
    * in the background.
    *
@@ -438,7 +444,12 @@ export class ApiServer implements Part {
       const pictures = { table, decoders, hasFreeSpace, diskBytes, isPurged }
       const captureTimes = new CaptureTimes(pictures)
       this.#captureTimes = captureTimes
-      this.#thumbnails = new Thumbnails(pictures)
+      const onNoSandbox = (reason: string) =>
+        this.#log.warn(
+          `videos get no thumbnails from this node, because ffmpeg needs a sandbox and ${reason}; if you trust everybody who can upload, allow it to run without one: dps-node config set photos.unsandboxed_ffmpeg true`,
+        )
+      const ffmpeg = { allowsUnsandboxed: init.allowsUnsandboxedFfmpeg, onNoSandbox }
+      this.#thumbnails = new Thumbnails({ ...pictures, ffmpeg })
       if (init.indexesPhotosOf !== undefined) {
         const indexing = { namespace, captureTimes, table, hasFreeSpace, log: this.#log }
         this.#indexer = new CaptureTimeIndexer({ ...indexing, peerId: init.indexesPhotosOf })

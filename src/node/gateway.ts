@@ -285,6 +285,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       s3Domains: settings.s3.domains,
       webDir: settings.webDir,
       decodersDir: settings.photos.decoders,
+      allowsUnsandboxedFfmpeg: settings.photos.unsandboxedFfmpeg,
       indexesPhotosOf: settings.offline ? undefined : peerId,
       commandForm: settings.commandForm,
       name: () => nodeNameOf(settings),

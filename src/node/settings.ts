@@ -79,9 +79,9 @@ export interface NodeSettings {
   node: { name: string; isHostName?: boolean; zone: string; mode: Mode; memoryBytes: number }
   /**
    * Photo settings. `decoders` is a folder whose libraries replace the bundled ones, or an empty
-   * string.
+   * string. `unsandboxedFfmpeg` lets ffmpeg run where no sandbox works.
    */
-  photos: { decoders: string }
+  photos: { decoders: string; unsandboxedFfmpeg: boolean }
   network: {
     /**
      * Multiaddrs to listen on, such as `/ip4/0.0.0.0/tcp/4101`. `announce` and `bootstrap` use the

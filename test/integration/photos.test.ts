@@ -1,19 +1,16 @@
 // @module-tag full
 /** The real decoders: the libraries in the built decoder process, and ffmpeg. */
 import { execFileSync } from 'node:child_process'
-import { once } from 'node:events'
 import fs from 'node:fs'
-import { get } from 'node:http'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Level } from 'level'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { CaptureTimes } from '../../src/gateway/thumbnails/capture-times.js'
 import { loadVips } from '../../src/gateway/thumbnails/decoder/vips.js'
-import { decoderFilesIn, findFfmpeg } from '../../src/gateway/thumbnails/decoder-files.js'
+import { decoderFilesIn, findProgram } from '../../src/gateway/thumbnails/decoder-files.js'
 import { Thumbnails } from '../../src/gateway/thumbnails/thumbnails.js'
 import { videoFrame } from '../../src/gateway/thumbnails/video-frame.js'
-import { VideoSource } from '../../src/gateway/thumbnails/video-source.js'
 import { hasFfmpeg, jpegTakenAt, motionPhoto, photo, takeoutJson } from '../support/photos.js'
 import { ensureBuilt, spawnNode } from '../support/processes.js'
 import { tempDir } from '../support/temp.js'
@@ -189,10 +186,27 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
     }
   })
 
+  test('a video gets a thumbnail in each container, wherever its index is', async () => {
+    const { thumbnails } = decoders()
+    const folder = tempDir()
+    const sources = '-f lavfi -i testsrc -f lavfi -i sine -t 2 -c:v mpeg4'
+    for (const [name, flags] of Object.entries({
+      'late.mov': '',
+      'early.mp4': ' -movflags faststart',
+      'fragments.mp4': ' -movflags frag_keyframe+empty_moov',
+      'a.avi': '',
+      'a.mkv': '',
+    })) {
+      ffmpeg(`${sources}${flags} ${join(folder, name)}`)
+      const made = await thumbnails.get(name, pictureOf(fs.readFileSync(join(folder, name))))
+      expect(pixelsOf(made), name).toMatchObject({ width: 320, height: 240 })
+    }
+  })
+
   test.skipIf(process.platform !== 'linux')('ffmpeg is held to the memory limit', async () => {
     const { file } = pictureOf(photo('turned.mp4'))
     const job = {
-      ffmpeg: findFfmpeg()!,
+      ffmpeg: [findProgram('ffmpeg')!],
       file,
       demuxer: 'mov',
       side: 480,
@@ -214,14 +228,6 @@ describe.skipIf(!hasFfmpeg())('thumbnails', () => {
     await expect(thumbnails.get('a', video)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
     expect(kept.size).toBe(0)
   })
-})
-
-test('other local programs cannot read the video passed to ffmpeg', async () => {
-  const source = new VideoSource(pictureOf(photo('turned.mp4')).file)
-  onTestFinished(() => source.close())
-  const { origin } = new URL(await source.listen())
-  const [response] = await once(get(origin), 'response')
-  expect(response.statusCode).toBe(407)
 })
 
 test('the capture time comes from the camera, unless it is implausible', async () => {

@@ -3,8 +3,12 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 
 export function hasFfmpeg(): boolean {
-  const isThere = spawnSync('ffmpeg', ['-version']).status === 0
-  if (!isThere) console.log('notice: some tests of photos are skipped, because ffmpeg is missing')
+  const isThere =
+    spawnSync('bwrap', '--unshare-all --ro-bind / / ffmpeg -version'.split(' ')).status === 0
+  if (!isThere)
+    console.log(
+      'notice: some tests of photos are skipped, because ffmpeg or its sandbox is missing',
+    )
   return isThere
 }
 

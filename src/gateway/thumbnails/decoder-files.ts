@@ -14,7 +14,7 @@ const LIBRARIES = {
   mediainfo: 'mediainfo/MediaInfoModule.wasm',
 }
 
-export type DecoderName = keyof typeof LIBRARIES | 'ffmpeg'
+export type DecoderName = keyof typeof LIBRARIES | 'ffmpeg' | 'bubblewrap'
 
 export interface DecoderFiles {
   /** Path of the script that is built from `decoder/main.ts`. */
@@ -48,11 +48,11 @@ export function findLibrary(
 }
 
 /**
- * Returns the path of the ffmpeg executable, or undefined if it isn't on the `PATH`. Relative
+ * Returns the path of a program's executable, or undefined if it isn't on the `PATH`. Relative
  * `PATH` entries are ignored.
  */
-export function findFfmpeg(): string | undefined {
-  const name = process.platform === 'win32' ? 'ffmpeg.exe' : 'ffmpeg'
+export function findProgram(program: string): string | undefined {
+  const name = process.platform === 'win32' ? `${program}.exe` : program
   const folders = (process.env.PATH ?? '').split(delimiter).filter(isAbsolute)
   return folders.map((folder) => join(folder, name)).find((path) => allows(path, constants.X_OK))
 }

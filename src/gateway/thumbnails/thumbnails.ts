@@ -10,10 +10,11 @@ import {
   raceSignal,
   withDeadline,
 } from '../../base/index.js'
-import { type DecoderFiles, type DecoderName, findFfmpeg, findLibrary } from './decoder-files.js'
+import { type DecoderFiles, type DecoderName, findLibrary } from './decoder-files.js'
 import { decoderMemoryBytes } from './decoder-memory.js'
 import { DecoderProcess, KEPT_BYTES_MAX } from './decoder-process.js'
 import type { ThumbnailJob } from './decoder-protocol.js'
+import { Ffmpeg, type FfmpegInit } from './ffmpeg.js'
 import {
   type Demuxer,
   formatOf,
@@ -62,6 +63,7 @@ export interface Picture {
 
 export interface ThumbnailsInit extends PictureCacheInit {
   decoders: DecoderFiles
+  ffmpeg?: FfmpegInit
   /**
    * Returns the memory limit for decoding. Images that need more don't get a thumbnail.
    * @default {@link decoderMemoryBytes}
@@ -102,11 +104,13 @@ export class Thumbnails {
   readonly #init: ThumbnailsInit
   readonly #cache: PictureCache
   readonly #process: DecoderProcess
+  readonly #ffmpeg: Ffmpeg
   readonly #making = new RoundRobinQueue()
   readonly #stopping = new AbortController()
 
   constructor(init: ThumbnailsInit) {
     this.#init = init
+    this.#ffmpeg = new Ffmpeg(init.ffmpeg ?? {})
     this.#cache = new PictureCache(init)
     this.#process = new DecoderProcess(init.decoders.script, TIMEOUT_MS)
   }
@@ -146,7 +150,7 @@ export class Thumbnails {
     const head = await readRange(picture.file, { ...reading, offset: 0, length: SIGNATURE_BYTES })
     const format = formatOf(head)
     if (format === undefined || format === 'avif') return NONE
-    const decode = this.#decoderOf(format, picture.file)
+    const decode = await this.#decoderOf(format, picture.file)
     if (typeof decode === 'string') {
       onMissing?.(decode)
       return NONE
@@ -168,12 +172,11 @@ export class Thumbnails {
    * Returns the function that decodes a file of this format, or the name of the required decoder if
    * it is not installed.
    */
-  #decoderOf(format: MediaFormat, file: MediaFile): Decode | DecoderName {
+  async #decoderOf(format: MediaFormat, file: MediaFile): Promise<Decode | DecoderName> {
     if (isVideo(format)) {
-      const ffmpeg = findFfmpeg()
-      return ffmpeg
-        ? (side) => this.#decodeVideo(file, { side, ffmpeg, demuxer: format })
-        : 'ffmpeg'
+      const ffmpeg = await this.#ffmpeg.command(this.#stopping)
+      if (typeof ffmpeg === 'string') return ffmpeg
+      return (side) => this.#decodeVideo(file, { side, ffmpeg, demuxer: format })
     }
     const libvips = findLibrary(this.#init.decoders, 'libvips')
     if (libvips === undefined) return 'libvips'
@@ -212,7 +215,7 @@ export class Thumbnails {
 
   async #decodeVideo(
     file: MediaFile,
-    job: { side: number; ffmpeg: string; demuxer: Demuxer },
+    job: { side: number; ffmpeg: string[]; demuxer: Demuxer },
   ): Promise<Uint8Array> {
     // Keep the idle image decoder running, because folders mix photos and videos, unless ffmpeg
     // needs its memory.

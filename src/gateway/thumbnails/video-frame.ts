@@ -1,12 +1,13 @@
 /**
  * Extracts the first frame of a video with the ffmpeg installed on this machine. The video may be
- * malicious; see SECURITY.md.
+ * malicious, so ffmpeg gets nothing but a pipe; `ffmpeg.ts` provides the sandbox.
  */
 import { execFile } from 'node:child_process'
+import { pipeline } from 'node:stream/promises'
 import { promisify } from 'node:util'
 import { DpsError } from '../../base/index.js'
 import type { Demuxer, MediaFile } from './media-file.js'
-import { VideoSource } from './video-source.js'
+import { streamableVideo } from './video-source.js'
 
 /**
  * The allowed codecs, which cover what phones and cameras record. ffmpeg has hundreds of others,
@@ -17,8 +18,8 @@ const PIXELS_MAX = 8192 * 4352
 const JPEG_BYTES_MAX = 4_000_000
 
 export interface FrameJob {
-  /** Path of the ffmpeg executable. */
-  ffmpeg: string
+  /** The start of the command line, up to and including the ffmpeg executable. */
+  ffmpeg: readonly string[]
   file: MediaFile
   demuxer: Demuxer
   side: number
@@ -33,11 +34,11 @@ function commandOf({ ffmpeg, demuxer, side, memoryBytes, timeoutMs }: FrameJob):
     // The format is fixed rather than probed, so ffmpeg never reads a playlist. A `mov` file could
     // otherwise reference other files.
     `-f ${demuxer} -format_whitelist ${demuxer}${demuxer === 'mov' ? ' -enable_drefs 0' : ''}`,
-    `-protocol_whitelist http,tcp -codec_whitelist ${CODECS} -max_pixels ${PIXELS_MAX}`,
-    '-threads 1 -i http://127.0.0.1:1/video',
+    `-protocol_whitelist pipe -codec_whitelist ${CODECS} -max_pixels ${PIXELS_MAX}`,
+    '-threads 1 -i pipe:0',
     `-map 0:V:0 -frames:v 1 -vf ${scale} -threads 1 -pix_fmt yuvj420p -q:v 5 -f mjpeg pipe:1`,
   ].flatMap((line) => line.split(' '))
-  if (process.platform !== 'linux') return [ffmpeg, ...args]
+  if (process.platform !== 'linux') return [...ffmpeg, ...args]
   // The CPU time limit still applies if the node is killed. Core dumps are disabled because they
   // would contain the video.
   const limits = [
@@ -46,7 +47,7 @@ function commandOf({ ffmpeg, demuxer, side, memoryBytes, timeoutMs }: FrameJob):
     '-c 0',
   ]
   const script = `${limits.map((limit) => `ulimit ${limit}; `).join('')}exec "$0" "$@"`
-  return ['/bin/sh', '-c', script, ffmpeg, ...args]
+  return ['/bin/sh', '-c', script, ...ffmpeg, ...args]
 }
 
 /**
@@ -58,13 +59,29 @@ export async function videoFrame(
   job: FrameJob,
   { signal }: { signal: AbortSignal },
 ): Promise<Uint8Array> {
-  const source = new VideoSource(job.file)
-  const proxy = await source.listen()
+  const reading = new AbortController()
+  // While a read is pending or after one has failed, a timeout or an early end is not the video's fault.
+  let hasUnfinishedRead = true
+  let readFailure: unknown
+  async function* input() {
+    try {
+      for await (const piece of streamableVideo(job.file, job.demuxer, {
+        signal: reading.signal,
+      })) {
+        hasUnfinishedRead = false
+        yield piece
+        hasUnfinishedRead = true
+      }
+      hasUnfinishedRead = false
+    } catch (error) {
+      if (hasUnfinishedRead) readFailure = error
+    }
+  }
   try {
     const [program, ...args] = commandOf(job)
-    const { stdout } = await promisify(execFile)(program!, args, {
+    const running = promisify(execFile)(program!, args, {
       // The node's own environment is not inherited, because it may contain secrets.
-      env: { http_proxy: proxy },
+      env: {},
       encoding: 'buffer',
       maxBuffer: JPEG_BYTES_MAX,
       timeout: job.timeoutMs,
@@ -72,14 +89,19 @@ export async function videoFrame(
       windowsHide: true,
       signal,
     })
+    // The pipe usually breaks because ffmpeg has its frame.
+    pipeline(input(), running.child.stdin!).catch(() => {})
+    const { stdout } = await running
+    // ffmpeg would render a frame that was cut short, and the cache would keep it.
+    if (readFailure !== undefined) throw readFailure
     if (stdout.length === 0) throw new DpsError('INVALID_ARGUMENT', 'ffmpeg found no frame')
     return stdout
   } catch (cause) {
     signal.throwIfAborted()
     const hasStarted = (cause as NodeJS.ErrnoException).syscall === undefined
-    if (hasStarted && !source.hasUnfinishedReads) return new Uint8Array()
+    if (hasStarted && !hasUnfinishedRead) return new Uint8Array()
     throw new DpsError('UNAVAILABLE', 'the video cannot be read right now', { cause })
   } finally {
-    source.close()
+    reading.abort()
   }
 }

@@ -16,7 +16,7 @@ export function scaledUrl(entry: EntryAddress, size: 'thumbnail' | 'preview'): s
 }
 
 /**
- * Returns the name of the image decoder that the node is missing for this file, or null if it has
+ * Returns the name of the decoder that the node is missing for this file, or null if it has
  * the decoder.
  */
 export async function missingDecoder(entry: Entry, signal: AbortSignal): Promise<string | null> {

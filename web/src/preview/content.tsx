@@ -68,7 +68,17 @@ function NoPreview({ entry, isSmall = true }: { entry: Entry; isSmall?: boolean 
 
 function Still({ entry }: { entry: Entry }) {
   const thumbnail = useThumbnail(entry)
-  return thumbnail ? <img {...thumbnail} alt={entry.name} /> : <NoPreview entry={entry} />
+  return thumbnail ? <img {...thumbnail} alt={entry.name} /> : <NoStill entry={entry} />
+}
+
+function NoStill({ entry }: { entry: Entry }) {
+  const { value: missing } = useQuery((signal) => missingDecoder(entry, signal), entry.path)
+  return (
+    <div className="no-preview">
+      <Icon name="video" />
+      {missing && <p>For video thumbnails, the drive’s machine needs a working {missing}.</p>}
+    </div>
+  )
 }
 
 function Video({ entry, onDownload }: { entry: Entry; onDownload(): void }) {
