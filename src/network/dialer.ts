@@ -11,6 +11,7 @@ import { relayIn, relayName } from '../parsing/index.js'
 import { parseMultiaddr, withPeer } from './addresses/multiaddrs.js'
 import { type DialRoute, firstRoute } from './first-route.js'
 import { AddressRace } from './host/address-race.js'
+import { PUBLIC_AGENT } from './host/agent.js'
 import { type Connector, connector } from './host/connector.js'
 import { LanDiscovery } from './host/lan.js'
 import type { Liveness } from './host/liveness.js'
@@ -86,6 +87,7 @@ export class Dialer {
   /** Creates and starts a dialer with a new random identity. The caller must close it. */
   static async create(): Promise<Dialer> {
     const libp2p = await createLibp2p<DialerServices>({
+      nodeInfo: { userAgent: PUBLIC_AGENT },
       addresses: { listen: [] },
       transports: [nodeTcp()],
       connectionEncrypters: [nodeNoise()],

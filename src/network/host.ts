@@ -48,7 +48,7 @@ import {
 import type { StreamOpener } from './calls/types.js'
 import { PeerAddresses } from './host/addresses.js'
 import { ConnectionAdmission } from './host/admission.js'
-import { agentOf, nameOfAgent } from './host/agent.js'
+import { agentOf, nameOfAgent, PUBLIC_AGENT } from './host/agent.js'
 import { BackgroundWork } from './host/background.js'
 import { listenError } from './host/errors.js'
 import type { HostComponents, HostInit, HostMembers } from './host/init.js'
@@ -262,7 +262,7 @@ export class Host implements Part, StreamOpener {
           const [found, relayed] = [this.#reachability?.addrs() ?? [], this.relays.addrs()]
           return advertisedAddrs({ bound, announced, found, relayed }, this.#init)
         },
-        agent: agentOf(this.#init.version, this.#init.name),
+        agentFor: (peerId) => this.agentFor(peerId),
         dialTimeoutMs: this.#dialTimeoutMs,
         addressAgeMs: this.#addressAgeMs,
         kadProtocol: this.kadProtocol,
@@ -698,7 +698,9 @@ export class Host implements Part, StreamOpener {
     const peer = peerId.toString()
     const listenAddrs = result.listenAddrs.slice(0, PEER_ADDRS_MAX)
     const facts = this.#facts.get(peer)
-    if (facts !== undefined && agent !== undefined) facts.agent = agent
+    // Pushed updates carry the public agent string, which must not replace the one meant for us.
+    if (facts !== undefined && agent !== undefined)
+      facts.agent = agent === PUBLIC_AGENT ? (facts.agent ?? agent) : agent
     if (facts !== undefined) facts.listenAddrs = listenAddrs
     if (facts !== undefined) facts.referral = referralAddrs(listenAddrs, connection.remoteAddr)
     facts?.onIdentified?.()
@@ -710,6 +712,13 @@ export class Host implements Part, StreamOpener {
     await this.#known.remember(peer, addrs, name === undefined ? {} : { name })
     this.#keepDialling(peer, 'if-needed')
     if (facts?.latencyMs === undefined) await this.ping(peer, { signal: this.#stopping.signal })
+  }
+
+  /** Returns the agent string for a peer. Only members and friends learn the name and version. */
+  agentFor(peerId: string): string {
+    const { version, name, isFriend } = this.#init
+    const isTrusted = this.#members.isMember(peerId) || isFriend?.(peerId) === true
+    return isTrusted ? agentOf(version, name) : PUBLIC_AGENT
   }
 
   /** Writes this node's addresses to the peer store, from which connected peers are told. */

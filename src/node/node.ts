@@ -412,6 +412,9 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
       membersOnly: settings.node.mode === 'cluster_only',
       name: settings.node.name,
       version: settings.version,
+      // A protected disk meets its machine before they are members of one cluster.
+      isFriend: (peerId) =>
+        peerId === settings.diskOf?.machine || settings.exchange.allow.includes(peerId),
       maxConnections: network.maxConnections,
       maxPendingInbound: network.maxPendingInbound,
       inbound: { perSecond: network.inboundPerSecond },

@@ -768,7 +768,7 @@ describe('verify', () => {
 describe('swarm', () => {
   test('swarm: connect, ping, find, provide, disconnect, by prefix and by name', async () => {
     const a = await startNode({ flags: ['--name', 'alpha'] })
-    const b = await startNode({ flags: ['--name', 'beta'] })
+    const b = await startNode({ flags: ['--name', 'beta'], env: { DPS_EXCHANGE_ALLOW: a.peerId } })
     const self = await a.run(['swarm', 'connect', a.addrs[0]!])
     expect(self.code).not.toBe(0)
     await a.ok(['swarm', 'connect', b.addrs[0]!])

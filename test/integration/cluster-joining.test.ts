@@ -58,11 +58,17 @@ test("joining: a stranger can't take a member's name", async () => {
   const [a, b] = await Promise.all([spawnNode(), spawnNode({ flags: name })])
   const token = (await a.ok(['cluster', 'invite'])).stdout.trim()
   await b.ok(['cluster', 'join', '--full-time', token])
-  const stranger = await spawnNode({ flags: name, bootstrap: a.addrs })
+  const stranger = await spawnNode({
+    flags: name,
+    bootstrap: a.addrs,
+    env: { DPS_EXCHANGE_ALLOW: a.peerId },
+  })
   await a.connectedTo(b, stranger)
-  await eventually('both say that they are called backup', async () => {
+  await eventually('the stranger says that it is called backup', async () => {
     const { stdout } = await a.ok(['swarm', 'peers', '--json'])
-    return stdout.split('name/backup').length === 3
+    return stdout
+      .split('\n')
+      .some((line) => line.includes(stranger.peerId) && line.includes('name/backup'))
   })
   const named = await eventually('the member is meant', async () => {
     const { code, stdout } = await a.run(['ping', 'backup', '-n', '1', '--json'])

@@ -163,12 +163,12 @@ describe.skipIf(!canMakeLan())('first peers', () => {
     const second = terminal(
       `DPS_NETWORK_DIAL_TIMEOUT=5s dps-node --json --name bert --data-dir ~/b --bootstrap ${FIRST} ${dead}`,
     )
-    await first.shows(/^\d\d:\d\d:\d\d {2}Peer \w+ \(bert\) connected from 127\.0\.0\.1\r/m)
-    await second.shows(/\(anna\) connected/)
+    await first.shows(/^\d\d:\d\d:\d\d {2}Peer \w+ connected from 127\.0\.0\.1\r/m)
+    await second.shows(/Peer \w+ connected/)
     await second.shows(/tcp\/9: connection refused; still trying/)
     await second.shows(/tcp\/4999: timed out; still trying"}\r\n/)
     expect(jsonLines(second.text()).filter(({ warning }) => warning)).toHaveLength(2)
     await ok('dps-node stop --data-dir ~/b')
-    await first.shows(/\(bert\) left/)
+    await first.shows(/Peer \w+ left/)
   })
 })

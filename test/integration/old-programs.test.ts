@@ -4,11 +4,13 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { ApiClient } from '../../src/client/index.js'
 import { connect } from '../../src/library/connect.js'
 import { admitNode, isTransient, NodeLink } from '../../src/mount/node-link.js'
 import { reloadMount } from '../../src/mount/reload.js'
+import { agentOf } from '../../src/network/host/agent.js'
+import { Host } from '../../src/network/index.js'
 import { DeviceLink } from '../../src/paired-device/index.js'
 import { cli } from '../cli/support.js'
 import { randomBytes } from '../support/data.js'
@@ -24,6 +26,13 @@ function refusal(who: string): string {
 
 async function startOld(flags = {}): Promise<LocalPeer> {
   const old = await startPeer('old', flags, tempDir(), { version: OLD })
+  // An old node tells every peer its name and version.
+  const { peerId } = await old.client.node.id({})
+  const { agentFor } = Host.prototype
+  const spy = vi.spyOn(Host.prototype, 'agentFor').mockImplementation(function (this: Host, asker) {
+    return this.peerId === peerId ? agentOf(OLD, 'old') : agentFor.call(this, asker)
+  })
+  cleanUp(() => spy.mockRestore())
   // An old node doesn't state its version in this file.
   const path = join(old.dataDir, 'api.json')
   const { version: _, ...api } = JSON.parse(readFileSync(path, 'utf8'))

@@ -59,7 +59,7 @@ test.skipIf(!hasGoPeer)("a node answers go-libp2p on libp2p's standard protocols
   const node = await spawnNode()
   const found = JSON.parse(await goPeer('probe', node.addrs[0]!))
   expect(found).toMatchObject({
-    agent: expect.stringMatching(/^dps-node\/\S+ node\/\S+ name\/\S+$/),
+    agent: 'dps-node/format-6',
     listenAddrs: [withoutPeerId(node.addrs[0]!)],
     pings: 5,
     reserve: 'RESERVATION_REFUSED',

@@ -1,5 +1,5 @@
 // @module-tag slow
-import { once } from 'node:events'
+import { on, once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
@@ -41,9 +41,37 @@ test('host: protocols can be added at any point during startup', async () => {
   expect(host.libp2p.getProtocols()).toEqual(expect.arrayContaining(protocols))
 })
 
+const isFriend = () => true
+
+test('host: only members and friends are told the name and version', async () => {
+  const [member, friend, stranger] = [await startHost(), await startHost(), await startHost()]
+  const { host } = await startHost({
+    name: 'attic',
+    version: '0.7.3',
+    members: { isMember: (peerId) => peerId === member.host.peerId, names: () => new Map() },
+    isFriend: (peerId) => peerId === friend.host.peerId,
+    bootstrap: [member.addr, friend.addr, stranger.addr],
+  })
+  const peers = [member, friend, stranger]
+  const agents = () =>
+    peers.map((each) => each.host.peers().find(({ peerId }) => peerId === host.peerId)?.agent)
+  const full = `dps-node/0.7.3 node/${process.versions.node} name/attic`
+  await eventually('identify', () => agents().every(Boolean))
+  expect(agents()).toEqual([full, full, 'dps-node/format-6'])
+  await stranger.host.refuseOldPeer(host.peerId)
+
+  const pushes = peers.map(async ({ host: { libp2p } }) => {
+    for await (const [{ detail }] of on(libp2p, 'peer:identify'))
+      if (detail.protocols.includes('/test/new')) return
+  })
+  await host.libp2p.handle('/test/new', () => {})
+  await Promise.all(pushes)
+  expect(agents()).toEqual([full, full, 'dps-node/format-6'])
+})
+
 test('host: two peers connect, ping, and learn about each other', async () => {
-  const a = await startHost({ name: 'alice' })
-  const b = await startHost({ name: 'bob smith' })
+  const a = await startHost({ name: 'alice', isFriend })
+  const b = await startHost({ name: 'bob smith', isFriend })
   const events: string[] = []
   a.host.onConnect((peer) => events.push(`+${peer}`))
   a.host.onDisconnect((peer) => events.push(`-${peer}`))
@@ -51,7 +79,7 @@ test('host: two peers connect, ping, and learn about each other', async () => {
   expect(await b.host.ping(a.host.peerId)).toBeGreaterThan(0)
   const peer = await eventually('identify', () => a.host.peers().find(({ name }) => name))
   expect(peer).toMatchObject({ peerId: b.host.peerId, direction: 'inbound', name: 'bob smith' })
-  expect(peer.agent).toMatch(/^dps-node\/0\.0\.0 /)
+  expect(peer.agent).toMatch(/^dps-node\/0\.5\.0 /)
   await eventually('latency', () => (a.host.peers()[0]?.latencyMs ?? 0) > 0)
   await b.host.disconnect(a.host.peerId)
   await eventually('disconnect', () => events.length === 2)
@@ -170,7 +198,7 @@ test("host: a bootstrap address may omit the peer id, or be this node's own", as
 })
 
 test('host: peers are found again after a restart without a bootstrap', async () => {
-  const a = await startHost({ name: 'alice' })
+  const a = await startHost({ name: 'alice', isFriend })
   const b = await startHost({ bootstrap: [a.addr] })
   await eventually('remembered', () => b.host.known().find(({ name }) => name === 'alice'))
   await b.stop()
@@ -205,9 +233,9 @@ test('host: the connections of one peer are limited', async () => {
 
 test('host: peers are found by id prefix or name, and an ambiguous match is an error', async () => {
   const a = await startHost()
-  const b = await startHost({ name: 'twin', bootstrap: [a.addr] })
-  const c = await startHost({ name: 'twin', bootstrap: [a.addr] })
-  const d = await startHost({ name: 'single', bootstrap: [a.addr] })
+  const b = await startHost({ name: 'twin', isFriend, bootstrap: [a.addr] })
+  const c = await startHost({ name: 'twin', isFriend, bootstrap: [a.addr] })
+  const d = await startHost({ name: 'single', isFriend, bootstrap: [a.addr] })
   await eventually('names', () => a.host.peers().filter(({ name }) => name).length === 3)
   const { host } = a
   expect(await host.resolvePeer('single')).toBe(d.host.peerId)
@@ -229,11 +257,11 @@ test("host: another peer can't take a member's name", async () => {
   const members = new Map<string, string>()
   const isMember = (peerId: string) => members.has(peerId)
   const a = await startHost({ members: { isMember, names: () => members } })
-  const member = await startHost({ name: 'backup', bootstrap: [a.addr] })
+  const member = await startHost({ name: 'backup', isFriend, bootstrap: [a.addr] })
   const prefix = member.host.peerId.slice(0, 20)
-  await startHost({ name: 'backup', bootstrap: [a.addr] })
-  await startHost({ name: prefix, bootstrap: [a.addr] })
-  await startHost({ name: 'laptop', bootstrap: [a.addr] })
+  await startHost({ name: 'backup', isFriend, bootstrap: [a.addr] })
+  await startHost({ name: prefix, isFriend, bootstrap: [a.addr] })
+  await startHost({ name: 'laptop', isFriend, bootstrap: [a.addr] })
   await eventually('names', () => a.host.peers().filter(({ name }) => name).length === 4)
   await expect(a.host.resolvePeer('backup')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   members.set(member.host.peerId, 'backup').set(STRANGER, 'laptop')

@@ -15,6 +15,7 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { type AbortOptions, DpsError, withDeadline } from '../../base/index.js'
 import { parseMultiaddr, withoutPeer } from '../addresses/multiaddrs.js'
+import { PUBLIC_AGENT } from '../host/agent.js'
 import { peerError } from '../host/errors.js'
 import type { Identity } from '../host/identity.js'
 import { interoperable } from '../host/kad-interop.js'
@@ -70,6 +71,7 @@ export class IpfsDht {
     const createDht = kadDHT({ protocol: IPFS_KAD_PROTOCOL, clientMode: true })
     const libp2p = await createLibp2p({
       privateKey: init.identity.privateKey,
+      nodeInfo: { userAgent: PUBLIC_AGENT },
       addresses: { listen: [] },
       transports: [tcp()],
       connectionEncrypters: [noise()],

@@ -1,21 +1,28 @@
 /**
- * The agent string that a node sends in libp2p's identify protocol. It contains the program name,
- * its version and the node's name.
+ * The agent string that a node sends in libp2p's identify protocol. For members and friends, it
+ * contains the program's version and the node's name. Strangers get neither.
  */
+import { FORMAT } from '../../base/index.js'
+
+/** The agent string for strangers. The format is no secret, because protocol ids contain it. */
+export const PUBLIC_AGENT = `dps-node/format-${FORMAT}`
 
 const NAME_TOKEN = ' name/'
 const NAME_CHARS_MAX = 64
 
 /**
- * Builds the agent string, for example `dps-node/0.5.0 node/20.20.2 name/alice`. The name is
- * percent-encoded.
+ * Builds the agent string for members and friends, for example
+ * `dps-node/0.5.0 node/20.20.2 name/alice`. The name is percent-encoded.
  */
 export function agentOf(version: string, name: string | undefined): string {
   const agent = `dps-node/${version} node/${process.versions.node}`
   return name === undefined || name === '' ? agent : agent + NAME_TOKEN + encodeURIComponent(name)
 }
 
-/** Extracts the dps-node version from an agent string. Returns `undefined` for other programs. */
+/**
+ * Extracts the dps-node version from an agent string. Returns `undefined` for other programs, and
+ * text that is not a version for {@link PUBLIC_AGENT}.
+ */
 export function versionOfAgent(agent = ''): string | undefined {
   return /^dps-node\/(\S+)/.exec(agent)?.[1]
 }

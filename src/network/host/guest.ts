@@ -11,6 +11,7 @@ import { createLibp2p } from 'libp2p'
 import type { AbortOptions } from '../../base/index.js'
 import { parseMultiaddr } from '../addresses/multiaddrs.js'
 import { nodeYamux } from '../workarounds/yamux.js'
+import { PUBLIC_AGENT } from './agent.js'
 import { peerError } from './errors.js'
 
 /** A temporary libp2p host with a single outgoing connection to a peer of another system. */
@@ -33,6 +34,7 @@ export class Guest {
   static async connect(addr: string, options: AbortOptions = {}): Promise<Guest> {
     const target = parseMultiaddr(addr)
     const libp2p = await createLibp2p({
+      nodeInfo: { userAgent: PUBLIC_AGENT },
       addresses: { listen: [] },
       transports: [tcp()],
       connectionEncrypters: [noise()],

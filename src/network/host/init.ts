@@ -91,10 +91,15 @@ export interface HostInit extends AdmissionInit {
    * @default 10000
    */
   mdnsIntervalMs?: number
-  /** The node's name, which all peers can see. */
+  /** The node's name, which members and friends can see. */
   name?: string
-  /** The program's version, which all peers can see. */
+  /** The program's version, which members and friends can see. */
   version: string
+  /**
+   * Checks whether the user has chosen this peer as a friend.
+   * @default nobody is one
+   */
+  isFriend?(peerId: string): boolean
   /**
    * Timeout for connecting to a peer, across all of its addresses. It also limits the handshake of
    * an incoming connection.

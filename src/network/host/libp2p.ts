@@ -8,11 +8,12 @@ import { type Ping, ping } from '@libp2p/ping'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import { withoutPeer, withPeer } from '../addresses/multiaddrs.js'
-import { acceptLegacyPeerRecords } from '../workarounds/identify.js'
+import { acceptLegacyPeerRecords, chooseAgentPerPeer } from '../workarounds/identify.js'
 import { nodeNoise } from '../workarounds/noise.js'
 import { limitPeerStore } from '../workarounds/peer-store.js'
 import { nodeTcp } from '../workarounds/tcp.js'
 import { nodeYamux } from '../workarounds/yamux.js'
+import { PUBLIC_AGENT } from './agent.js'
 import { type Connector, connector } from './connector.js'
 import { swarmDht } from './dht.js'
 import { type DialQueueInit, raceAddresses } from './dial-queue.js'
@@ -54,7 +55,8 @@ export interface Libp2pSettings extends Transports {
   /** The DHT database. If undefined, the host acts only as a DHT client. */
   store: HostStore | undefined
   logger: ComponentLogger
-  agent: string
+  /** Returns the agent string for a peer that asks for it. */
+  agentFor(peerId: string): string
   dialTimeoutMs: number
   addressAgeMs: number
   kadProtocol: string
@@ -89,7 +91,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
     privateKey: settings.privateKey,
     ...(settings.store && { datastore: settings.store }),
     logger: settings.logger,
-    nodeInfo: { userAgent: settings.agent },
+    nodeInfo: { userAgent: PUBLIC_AGENT },
     addresses: { listen: [...settings.listen], announce: [...settings.announce], announceFilter },
     transports: [nodeTcp(), ...(settings.quic ? [settings.quic] : [])],
     connectionEncrypters: [nodeNoise()],
@@ -120,6 +122,7 @@ export async function createLibp2pNode(settings: Libp2pSettings): Promise<DpsLib
   })
   limitPeerStore(node.peerStore)
   acceptLegacyPeerRecords(node.services)
+  chooseAgentPerPeer(node.services.identify, settings.agentFor)
   const { dialTimeoutMs: attemptMs, lanAddrsOf } = settings
   raceAddresses(node, node.services.connector, { attemptMs, lanAddrsOf })
   return node

@@ -1,8 +1,4 @@
-/**
- * rust-libp2p signs its peer records in a legacy format. js-libp2p can't verify them, and then
- * discards the whole identify message, so the peer's protocols stay unknown and it never enters the
- * DHT. See `findings/rust-libp2p-kad.sh`.
- */
+/** Changes to libp2p's identify service that it has no options for. */
 import type { Connection, Stream } from '@libp2p/interface'
 import { internalsOf } from './internals.js'
 
@@ -17,8 +13,33 @@ interface PushInternals {
   handleProtocol(stream: Stream, connection: Connection): Promise<void>
 }
 
+interface ResponderInternals extends PushInternals {
+  host: { agentVersion: string }
+}
+
 /**
- * Treats a peer that sends a legacy record as if it had sent none, so its addresses count as
+ * Makes the agent string in an identify response depend on who asks. Pushed messages keep the one
+ * that libp2p was created with. The service must not have been started yet.
+ */
+export function chooseAgentPerPeer(identify: unknown, agentFor: (peerId: string) => string): void {
+  const service = internalsOf<ResponderInternals>(identify, 'identify', {
+    handleProtocol: 'function',
+    host: 'object',
+  })
+  const respond: PushInternals['handleProtocol'] = Object.getPrototypeOf(service).handleProtocol
+  // Responses overlap, so each gets its own view of the service.
+  service.handleProtocol = (stream, connection) => {
+    const host = { ...service.host, agentVersion: agentFor(connection.remotePeer.toString()) }
+    return respond.call(Object.create(service, { host: { value: host } }), stream, connection)
+  }
+}
+
+/**
+ * rust-libp2p signs its peer records in a legacy format. js-libp2p can't verify them, and then
+ * discards the whole identify message, so the peer's protocols stay unknown and it never enters the
+ * DHT. See `findings/rust-libp2p-kad.sh`.
+ *
+ * This treats a peer that sends a legacy record as if it had sent none, so its addresses count as
  * unsigned. If there is a push service, it must not have been started yet.
  */
 export function acceptLegacyPeerRecords(services: { identify: unknown; identifyPush?: unknown }) {
