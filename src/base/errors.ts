@@ -56,6 +56,8 @@ const ERROR_REASONS = {
   NEEDS_UPLOAD: 'local',
   /** The node is running too many of the caller's calls, and has not started this one. Retry it. */
   TOO_MANY_CALLS: 'local',
+  /** Some members run an older version that doesn't support the change. Nothing was changed. */
+  OLDER_MEMBERS: 'local',
   /** The node can't listen on a port, because another program is using it. */
   PORT_IN_USE: 'local',
   /**

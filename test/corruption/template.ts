@@ -135,9 +135,9 @@ async function build(nodes: NodeProcess[], setup: Setup, folderOf: (name: string
   }
   await must(first, 'config', 'set', 'gc.interval', '12h')
   await must(first, 'vault', 'add', VAULT, VAULT_LOCATION)
-  const { secret: token } = await first.client.access.createToken({ label: 'kept' })
-  const revoked = await first.client.access.createToken({ label: 'revoked' })
-  const { id, secret } = await first.client.s3.createKey({})
+  const { secret: token } = await first.client.access.createToken({ label: 'kept', role: 'admin' })
+  const revoked = await first.client.access.createToken({ label: 'revoked', role: 'admin' })
+  const { id, secret } = await first.client.s3.createKey({ path: '/' })
   const pin = draft('pin', 'published', 300 * KIB)
   for (const node of nodes)
     pin.cid = (await node.client.publish(bytesOf(pin), { name: pin.path })).cid

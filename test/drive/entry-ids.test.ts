@@ -33,7 +33,7 @@ async function start() {
       for (const text of texts) await client.put(Buffer.from(text), path)
     },
     async writer(...paths: string[]) {
-      const { secret: token } = await client.access.createToken({ role: 'writer', paths })
+      const { secret: token } = await client.access.createToken({ paths, showPast: true })
       const writer = new ApiClient({ ...node.api, token })
       cleanUp(() => writer.close())
       return writer
@@ -133,7 +133,9 @@ test('listings include the SHA-256 of files, however they were written', async (
     client: 'c'.repeat(16),
     saved: [{ path: '/bucket/saved', data: small }],
   })
-  await new S3Client(await client.s3.createKey({})).send('PUT', '/bucket/s3', { body: small })
+  await new S3Client(await client.s3.createKey({ path: '/' })).send('PUT', '/bucket/s3', {
+    body: small,
+  })
   await client.namespace.copy({ from: '/bucket/put', to: '/bucket/copy' })
   await ok(`put ${(await json('stat /bucket/put'))[0]!.cid} /bucket/named`)
   const hashOf = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
@@ -289,7 +291,7 @@ test('a reader that has seen the last change continues after a restart, without 
 
 test('an object restored from the history keeps its metadata and hash', async () => {
   const { ok, stat, client } = await start()
-  const s3 = new S3Client(await client.s3.createKey({}))
+  const s3 = new S3Client(await client.s3.createKey({ path: '/' }))
   await ok('mkdir /bucket')
   await s3.send('PUT', '/bucket/a', { body: 'text', headers: { 'x-amz-meta-kind': 'letter' } })
   const { sha256 } = await stat('/bucket/a')

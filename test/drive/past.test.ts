@@ -57,12 +57,12 @@ async function start() {
     },
     trash: async () => jsonLines(await ok('trash ls --all --json')).map(({ path }) => path),
     async writer(paths: string[] = []) {
-      const { secret: token } = await client.access.createToken({ role: 'writer', paths })
+      const { secret: token } = await client.access.createToken({ paths, showPast: true })
       const writer = new ApiClient({ ...node.api, token })
       cleanUp(() => writer.close())
       return writer
     },
-    s3: async () => new S3Client(await client.s3.createKey({})),
+    s3: async () => new S3Client(await client.s3.createKey({ path: '/' })),
   }
 }
 
@@ -474,7 +474,7 @@ describe('the last copies of files', () => {
   test('repair ls lists a lost bucket object by its S3 name, and give-up removes it', async () => {
     const [other, holder] = (await startPeers(2)) as [LocalPeer, LocalPeer]
     await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
-    const s3 = new S3Client(await holder.client.s3.createKey({}))
+    const s3 = new S3Client(await holder.client.s3.createKey({ path: '/' }))
     await s3.send('PUT', '/bucket')
     await s3.send('PUT', '/bucket/a/key', { body: 'only here' })
     const cli = (...words: string[]) => runCli(['--data-dir', other.dataDir, ...words])

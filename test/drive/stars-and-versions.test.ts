@@ -163,7 +163,7 @@ test('versions record who created and ended them, even after an undo', async () 
   await put(
     '/eve/a',
     'program',
-    (await owner.access.createToken({ label: 'backup', role: 'writer' })).secret,
+    (await owner.access.createToken({ label: 'backup', paths: ['/'] })).secret,
   )
   await put('/eve/a', 'eve', secret)
   await owner.access.removeUser({ name: 'eve' })

@@ -209,7 +209,7 @@ async function addName(home: Home): Promise<Record<string, string>> {
 }
 
 async function addBuckets({ peer }: Home): Promise<Pick<ClusterFacts, 's3Key' | 's3Answers'>> {
-  const { id, secret, endpoint } = await peer.client.s3.createKey({})
+  const { id, secret, endpoint } = await peer.client.s3.createKey({ path: '/' })
   const client = new S3Client({ id, secret, endpoint })
   const send = async (method: string, target: string, body: string | Buffer = '', headers = {}) => {
     const answer = await client.send(method, target, { body, headers })
@@ -257,7 +257,7 @@ async function addBuckets({ peer }: Home): Promise<Pick<ClusterFacts, 's3Key' | 
 }
 
 async function addDevice({ peer }: Home): Promise<void> {
-  const { code } = await peer.client.devices.inviteDevice({ name: 'laptop' })
+  const { code } = await peer.client.devices.inviteDevice({ name: 'laptop', paths: ['/'] })
   const folder = join(RECORDED_AT, 'folder')
   mkdirSync(folder)
   for (const command of [`device join ${code}`, `sync add ${folder} /files/synced`, 'sync run'])

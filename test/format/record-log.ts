@@ -339,6 +339,10 @@ async function grants(log: Recorder): Promise<void> {
   await run({ ...zoe, paths: ['/trip', '/family'], showPast: ['/family'] })
   await run({ ...zoe, hidePast: ['/family'] })
   await run({ type: 'removeUser', name: 'zoe' })
+  const token = { type: 'createToken', ...link, role: 'reader' } as const
+  await run({ ...token, id: 'triptoken', paths: ['/trip'], hidesPast: true })
+  await run({ ...token, id: 'metricstoken', paths: ['/'], forMetrics: true })
+  await run({ type: 'createS3Key', ...key, id: 'D'.repeat(20), hidesPast: true })
 }
 
 async function readOnlyFolders(log: Recorder): Promise<void> {

@@ -31,7 +31,7 @@ test('every member shows each permission change once, with its user and node, an
   await namespace.setQuota({ path: '/photos', limitBytes: 1024 })
   await versions.setUndoWindow({ path: '/photos', windowMs: 3_600_000 })
   const invitation = await cluster.invite({ ttlMs: 60_000 })
-  const admin = await access.createToken({})
+  const admin = await access.createToken({ role: 'admin' })
   const program = new ApiClient({ url: first.node.api.url, token: admin.secret })
   cleanUp(() => program.close())
   await first.client.access.listUsers({})

@@ -126,7 +126,7 @@ test('links, logins and S3 use the public address', async () => {
 
   // The public name begins like a virtual-hosted address of this bucket.
   await client.namespace.mkdir({ path: '/drive' })
-  const key = await client.s3.createKey({})
+  const key = await client.s3.createKey({ path: '/' })
   expect(key.endpoint).toBe(PUBLIC)
   const signed = new S3Client(key).presigned('PUT', '/photos/a').replace(PUBLIC, node.api.url)
   // This proxy has replaced the Host by the address of the node.

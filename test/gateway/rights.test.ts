@@ -296,7 +296,7 @@ test("nobody can exhaust the cluster's tokens", async () => {
   }
   expect(await create(secrets.get('folder')!)).toBe('RESOURCE_EXHAUSTED')
   expect(await create(secrets.get('writer')!)).toBe('OK')
-  expect(await codeOf(() => owner.access.createToken({}))).toBe('OK')
+  expect(await codeOf(() => owner.access.createToken({ role: 'admin' }))).toBe('OK')
 })
 
 /**

@@ -119,7 +119,7 @@ test("locks are released when their holder loses write access, and other users' 
     const login = `${name}:${password}`
     expect((await send('LOCK', `/held/${name}`, { body, login })).status).toBe(201)
   }
-  const { secret, token } = await client.access.createToken({})
+  const { secret, token } = await client.access.createToken({ paths: ['/'] })
   const program = new ApiClient({ url: node.api.url, token: secret })
   cleanUp(() => program.close())
   await send('PUT', '/held/open', { body: 'x' })

@@ -84,7 +84,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     await server.ok(['user', 'add', 'mira', '--password-stdin'], {
       input: 'a long family password',
     })
-    const laptop = await pairDevice(server)
+    const laptop = await pairDevice(server, { invite: ['--path', '/'] })
     await server.ok(['cluster', 'authority', 'replace', '--force'])
     const facts = () =>
       Promise.all(

@@ -121,7 +121,7 @@ describe.each(SCHEMES)('over %s', (scheme) => {
     const restic = async (...args: string[]) => program('--cacert', ca, ...args)
     const program = programWith('restic', {
       ...variables,
-      RESTIC_REPOSITORY: `${variables.RESTIC_REPOSITORY}-${scheme}`,
+      RESTIC_REPOSITORY: `${variables.RESTIC_REPOSITORY}/${scheme}`,
       RESTIC_PASSWORD: 'secret',
       RESTIC_CACHE_DIR: tempDir(),
     })

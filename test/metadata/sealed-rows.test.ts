@@ -50,7 +50,7 @@ test('the largest entry fits in a row', () => {
 
 test('long keys, tags, symlinks and lists of folders are sealed', { tags: 'slow' }, async () => {
   const { client } = await startPeer('rows')
-  const s3 = new S3Client(await client.s3.createKey({}))
+  const s3 = new S3Client(await client.s3.createKey({ path: '/' }))
   const key = 'k'.repeat(KEY_BYTES_MAX)
   await s3.send('PUT', '/bucket')
   await s3.send('PUT', `/bucket/${key}`, { body: 'text' })

@@ -85,7 +85,7 @@ function keysOf({ dataDir }: LocalPeer): string[] {
 }
 
 async function makePublic({ node, client }: LocalPeer, bucket: string): Promise<void> {
-  const { id, secret } = await client.s3.createKey({})
+  const { id, secret } = await client.s3.createKey({ path: '/' })
   const s3 = new S3Client({ endpoint: node.api.url, id, secret })
   const headers = { 'x-amz-acl': 'public-read' }
   expect((await s3.send('PUT', `/${bucket}`, { headers })).status).toBe(200)
@@ -105,11 +105,14 @@ test("removing a node revokes its owner's access, but other users keep theirs", 
   expect(usedByW).toMatchObject({ createdBy: 'n0', usedBy: ['n1'], usesLeft: 1 })
   await w.client.access.setUser({ name: 'mira', isNew: true, password })
   const ofMira = await tokenOf(w, 'mira')
-  const ofOwner = await w.client.access.createToken({})
+  const ofOwner = await w.client.access.createToken({ role: 'admin' })
   const link = await w.client.access.createToken({ share: 'view', paths: ['/'] })
-  const ofA = await a.client.access.createToken({})
+  const ofA = await a.client.access.createToken({ role: 'admin' })
   const child = await clientOf(a, ofOwner.secret).access.createToken({})
-  const [keyOfW, keyOfA] = [await w.client.s3.createKey({}), await a.client.s3.createKey({})]
+  const [keyOfW, keyOfA] = [
+    await w.client.s3.createKey({ path: '/' }),
+    await a.client.s3.createKey({ path: '/' }),
+  ]
   const [byW, byA] = [await w.client.cluster.invite({}), await a.client.cluster.invite({})]
 
   const { revoked, kept } = await a.client.cluster.remove({ peer: 'n1' })
@@ -141,7 +144,7 @@ test("removing a node revokes its owner's access, but other users keep theirs", 
 
   // With another invitation it is welcome, and this time its owner keeps the access.
   await w.client.cluster.join({ token: byA.token })
-  const later = await w.client.access.createToken({})
+  const later = await w.client.access.createToken({ role: 'admin' })
   await a.client.cluster.remove({ peer: 'n1', keepAccess: true })
   expect(await works(a, later.secret)).toBe(true)
 
@@ -166,7 +169,7 @@ test('a lost node is locked out, even by a member that was offline, and a second
   await w.client.history.showHistoryKey({})
   await a.client.access.setUser({ name: 'mira', isNew: true, password })
   await w.client.access.setUser({ name: 'friend', isNew: true, role: 'admin', password })
-  const stolen = await w.client.access.createToken({})
+  const stolen = await w.client.access.createToken({ role: 'admin' })
   await a.client.access.listUsers({})
   await clientOf(a, stolen.secret).access.setUser({ name: 'cousin', isNew: true, password })
   const ofFriend = await tokenOf(a, 'friend')
@@ -222,7 +225,7 @@ test('a lost node is locked out, even by a member that was offline, and a second
   // The new ones are those of the history and of the authority.
   expect(keysOf(back).filter((key) => !keysOf(w).includes(key)).length).toBeGreaterThanOrEqual(2)
 
-  const [newSession, s3Key] = [await logIn(a, 'mira'), await a.client.s3.createKey({})]
+  const [newSession, s3Key] = [await logIn(a, 'mira'), await a.client.s3.createKey({ path: '/' })]
   expect(await b.client.cluster.remove({ peer: 'n2', lost: true })).toMatchObject({
     wasLost: true,
     revoked: [],

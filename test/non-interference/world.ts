@@ -158,7 +158,7 @@ export class World {
     for (const role of ['reader', 'writer'] as const) {
       await access.setUser({ name: role, isNew: true, role, ...folders, password: PASSWORD })
       for (const path of SCOPE) {
-        const key = await s3.createKey({ path, readOnly: role === 'reader' })
+        const key = await s3.createKey({ path, readOnly: role === 'reader', showPast: true })
         this.keys.push({ path, role, client: new S3Client(key) })
         this.names.push(key.id)
       }

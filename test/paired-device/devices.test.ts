@@ -41,14 +41,14 @@ async function userWithDevice({ client }: LocalPeer, name: string, paths: string
 
 /** A client with a token that `maker` has created. */
 async function programOf(
-  { node }: LocalPeer,
+  { node, client }: LocalPeer,
   maker: ApiClient,
   role: 'reader' | 'writer' | 'admin' = 'writer',
 ) {
-  const { secret } = await maker.access.createToken({ role })
-  const client = new ApiClient({ url: node.api.url, token: secret })
-  cleanUp(() => client.close())
-  return client
+  const { secret } = await maker.access.createToken({ role, paths: maker === client ? ['/'] : [] })
+  const program = new ApiClient({ url: node.api.url, token: secret })
+  cleanUp(() => program.close())
+  return program
 }
 
 async function dialer() {
@@ -305,7 +305,7 @@ test('only a user with write access can answer, and only for the changes that we
   expect(await answer(await programOf(peer, client, 'admin'), id)).toBe('PERMISSION_DENIED')
   expect(await answer(client, outdated)).toBe('NOT_FOUND')
   const password = 'a long password of mira'
-  await client.access.setUser({ name: 'mira', password })
+  await client.access.setUser({ name: 'mira', password, keepTokens: true })
   const post = (path: string, body: object, session = {}) => {
     const headers = { 'content-type': 'application/json', origin: node.api.url, ...session }
     return fetch(node.api.url + path, { method: 'POST', headers, body: JSON.stringify(body) })

@@ -109,7 +109,7 @@ describe('a drive with corrupt chunks', () => {
       await client.namespace.removePath({ path: `${drive.path}/${name}`, recursive: true })
     await client.namespace.move({ from: drive.path, to: '/given' })
     const lostFor = async (paths: string[]) => {
-      const { secret: token } = await client.access.createToken({ paths })
+      const { secret: token } = await client.access.createToken({ paths, showPast: true })
       const limited = new ApiClient({ url: node.api.url, token })
       cleanUp(() => limited.close())
       const pages = await collect(limited.sync.listLostFiles({ path: '/given' }))

@@ -10,7 +10,7 @@ import { folderPlace, Home } from './home.js'
 import { Provider } from './provider.js'
 
 async function adminOf({ node, client }: LocalPeer): Promise<ApiClient> {
-  const { secret } = await client.access.createToken({})
+  const { secret } = await client.access.createToken({ role: 'admin' })
   const admin = new ApiClient({ ...node.api, token: secret })
   cleanUp(() => admin.close())
   return admin

@@ -175,7 +175,7 @@ test('a vault for selected folders gets files moved into them, and reports when 
 
 test('objects in S3 buckets are restored, even if their keys are not valid paths', async () => {
   const home = new Home(await startPeer('home'))
-  const s3 = new S3Client(await home.peer.client.s3.createKey({}))
+  const s3 = new S3Client(await home.peer.client.s3.createKey({ path: '/' }))
   await home.ok('mkdir s3://photos')
   for (const key of ['a', 'a/b', 'c/d', 'e//f'])
     await s3.send('PUT', `/photos/${key}`, { body: key })

@@ -76,6 +76,8 @@ test.skipIf(!hasBrowser)('the page that grants access says where the app may wri
   await owner.reload()
   await owner.getByLabel('Belongs to').waitFor()
   expect(await owner.getByText(hint).count()).toBe(0)
+  await owner.getByRole('button', { name: 'Grant access' }).click()
+  expect((await node.ok(['device', 'ls'])).stdout, 'the owner must choose a person').toBe('')
   await owner.getByLabel('Belongs to').selectOption('mira')
   await owner.getByText(`${hint} /mira.`).waitFor()
 

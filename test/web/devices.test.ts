@@ -12,7 +12,7 @@ test.skipIf(!hasBrowser)('a user adds a device, sees its conflicts, and removes 
   const { node, page: owners } = await openDrive()
   await node.ok(['mkdir', '-p', '/docs/old (conflict, nas, 2026-12-26)'])
   const added = await node.ok(['user', 'add', 'mira', '--path', '/docs', '--json'])
-  await node.ok(['device', 'invite', '--name', 'foreign'])
+  await node.ok(['device', 'invite', '--name', 'foreign', '--path', '/'])
   const conflicts = [
     'plan (conflict, laptop, 2026-12-26).txt',
     'a (conflict, b.c, 2026-12-26, 2).gz',

@@ -239,7 +239,7 @@ test.skipIf(!hasBrowser)(
 
     await page.getByRole('button', { name: 'Close' }).click()
     // A token for a program is no link.
-    await node.ok(['token', 'create', 'backup'])
+    await node.ok(['token', 'create', 'backup', '--path', '/'])
     await page.getByRole('link', { name: 'Links' }).click()
     await page.getByRole('button', { name: 'Remove the link to house.txt' }).click()
     await page.getByText('Nothing is shared with guests').waitFor()
@@ -333,6 +333,23 @@ test.skipIf(!hasBrowser)(
     expect(await barriers(page)).toEqual([])
   },
 )
+
+test.skipIf(!hasBrowser)('a reset lists what it revokes, and an admin can keep it', async () => {
+  const { node, page } = await openDrive()
+  await node.ok(['user', 'add', 'mira'])
+  await node.ok(['device', 'invite', '--user', 'mira', '--name', 'planted'])
+  await page.getByRole('link', { name: 'Settings' }).click()
+  await page.getByRole('link', { name: 'People' }).click()
+  for (const choice of ['keep', 'revoke']) {
+    await page.getByRole('button', { name: 'New password' }).click()
+    await page.getByText('Device planted').waitFor()
+    expect(await barriers(page)).toEqual([])
+    await page.getByRole('button', { name: `Reset and ${choice} them` }).click()
+    await page.getByRole('heading', { name: 'Send this to mira' }).waitFor()
+    expect((await node.ok(['device', 'ls'])).stdout.includes('planted')).toBe(choice === 'keep')
+    await page.keyboard.press('Escape')
+  }
+})
 
 test.skipIf(!hasBrowser)(
   'users change their password and revoke logins and tokens, even on a phone',

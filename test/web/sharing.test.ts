@@ -69,7 +69,11 @@ describe.skipIf(!hasBrowser)('sharing', () => {
       await addUser(node, 'gran', ['/letters'], [], { role: 'ROLE_READER', displayName: 'Grandma' })
       await addUser(node, 'sam', ['/'], [], { role: 'ROLE_ADMIN' })
       await putFiles(node, { '/family/photos/beach.txt': 'a beach' })
-      await call(node, 'AccessService/CreateToken', { label: 'backup', readOnly: true })
+      await call(node, 'AccessService/CreateToken', {
+        label: 'backup',
+        readOnly: true,
+        paths: ['/'],
+      })
       await call(node, 'AccessService/CreateToken', {
         label: 'other',
         paths: ['/letters'],
@@ -79,7 +83,7 @@ describe.skipIf(!hasBrowser)('sharing', () => {
         paths: ['/family'],
         share: 'SHARE_KIND_VIEW',
       })
-      await call(node, 'DeviceService/InviteDevice', { name: 'laptop' })
+      await call(node, 'DeviceService/InviteDevice', { name: 'laptop', paths: ['/'] })
       await call(node, 'S3Service/CreateKey', { path: '/family' })
       const { page, errors } = await openDrive({ node, isPhone: size === 'phone' })
       await row(page, 'family').waitFor()

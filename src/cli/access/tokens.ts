@@ -1,6 +1,7 @@
 /** The `token` commands, which create, list and revoke API tokens. */
 
-import type { Token } from '../../api-protocol/index.js'
+import type { CreateTokenRequest, Init, Token } from '../../api-protocol/index.js'
+import { DpsError } from '../../base/index.js'
 import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
 import { localPasswords, removeLocalPassword } from './dav-passwords.js'
@@ -18,7 +19,7 @@ type Listed = Pick<
   | 'suspendedPaths'
   | 'createdAtMs'
   | 'expiresAtMs'
->
+> & { forMetrics?: boolean }
 
 /**
  * Runs `token ls`: lists the API tokens, excluding share links (which are also stored as tokens).
@@ -51,10 +52,23 @@ export const tokenList: CliCommand = async (context) => {
  */
 export const tokenCreate: CliCommand = async (context, [label = ''], options) => {
   const { path: paths = [], readOnly = false, ttl: ttlMs = 0 } = options as CreateOptions
+  const { showPast = false, admin, metrics: forMetrics = false } = options as CreateOptions
   const { client } = await context.running()
-  const request = { label: String(label), paths: paths.map(withoutTrailingSlash), readOnly, ttlMs }
+  const request = {
+    label: String(label),
+    paths: paths.map(withoutTrailingSlash),
+    ttlMs,
+    ...(forMetrics ? { forMetrics } : { readOnly, showPast, role: admin ? 'admin' : 'writer' }),
+  } satisfies Init<CreateTokenRequest>
   const answer = await client.access.createToken(request, { signal: context.signal })
   const { secret, token, url, ca } = answer
+  // An older node ignores the field, and creates a token with all rights.
+  if (forMetrics && !token!.forMetrics) {
+    await client.access.removeToken({ id: token!.id }, { signal: context.signal })
+    throw new DpsError('UNIMPLEMENTED', 'the node is too old to create a token for metrics', {
+      hint: 'update it; see docs/how-to/update.md',
+    })
+  }
   noteCreated(context, answer)
   if (context.json) {
     context.value({ ...jsonOf(token!), token: secret, url: url || null, ca: ca || null })
@@ -71,6 +85,9 @@ export const tokenCreate: CliCommand = async (context, [label = ''], options) =>
 interface CreateOptions {
   path?: string[]
   readOnly?: boolean
+  showPast?: boolean
+  admin?: boolean
+  metrics?: boolean
   ttl?: number
 }
 
@@ -94,6 +111,7 @@ function jsonOf({
   suspendedPaths,
   createdAtMs,
   expiresAtMs,
+  forMetrics,
 }: Listed) {
   const created = new Date(createdAtMs).toISOString()
   const expires = expiresAtMs === 0 ? null : new Date(expiresAtMs).toISOString()
@@ -105,17 +123,18 @@ function jsonOf({
     paths,
     readOnlyPaths,
     ...(suspendedPaths.length > 0 && { suspendedPaths }),
+    ...(forMetrics && { forMetrics }),
     created,
     expires,
   }
 }
 
-function rowOf({ id, label, user, role, expiresAtMs, ...folders }: Listed): string[] {
+function rowOf({ id, label, user, role, expiresAtMs, forMetrics, ...folders }: Listed): string[] {
   return [
     id,
     user === '' ? 'owner' : user,
     role,
-    foldersText(folders),
+    forMetrics ? 'only metrics' : foldersText(folders),
     shown(label),
     expiresAtMs === 0 ? 'never expires' : `until ${localTime(expiresAtMs)}`,
   ]

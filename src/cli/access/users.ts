@@ -1,6 +1,6 @@
 /** The `user` commands, which manage user accounts and their folders, passwords and quotas. */
 
-import type { Quota, Role, User } from '../../api-protocol/index.js'
+import type { Quota, Role, Token, User } from '../../api-protocol/index.js'
 import {
   type AccessChange,
   accessChanges,
@@ -11,6 +11,7 @@ import {
   isWidening,
   ownFolderOf,
   type PathAccess,
+  plural,
   shellWord,
   writablePaths,
 } from '../../base/index.js'
@@ -38,6 +39,7 @@ interface UserOptions {
   newPassword?: boolean
   passwordStdin?: boolean
   endTokens?: boolean
+  keepTokens?: boolean
 }
 
 /**
@@ -102,7 +104,7 @@ export const userAdd: CliCommand = async (context, [name], options) => {
 /** Runs `user set`: changes a user's role, folders, quota or password, or revokes their tokens. */
 export const userSet: CliCommand = async (context, [name], options) => {
   const { newPassword, passwordStdin } = options as UserOptions
-  if (Object.keys(options).every((key) => key === 'force')) {
+  if (Object.keys(options).every((key) => key === 'force' || key === 'keepTokens')) {
     throw usageError('nothing to change', 'see: dps-node user set --help')
   }
   if (newPassword && passwordStdin) {
@@ -144,6 +146,7 @@ async function change(
       password,
       newPassword,
       endTokens,
+      keepTokens: options.keepTokens ?? false,
       displayName,
       mayLinkReadOnly: options.allowLinks,
       ...(options.showPast && { showPast: pastPaths }),
@@ -179,12 +182,17 @@ async function change(
     await client.namespace.setQuota({ path, limitBytes: quota }, { signal })
   }
   const { quotas } = await client.namespace.listQuotas({}, { signal })
+  const { revoked, endedTokens } = answer
+  const hasRevoked = endTokens || revoked.length > 0
   if (context.json) {
     const chosen = answer.password === '' ? {} : { password: answer.password }
     context.value({
       ...jsonOf(user, quotas),
       ...chosen,
-      ...(endTokens && { endedTokens: answer.endedTokens }),
+      ...(hasRevoked && {
+        endedTokens,
+        revoked: revoked.map((each) => ({ kind: kindOf(each), id: each.id, label: each.label })),
+      }),
     })
     return
   }
@@ -193,9 +201,9 @@ async function change(
     context.line(`password: ${answer.password}`)
     context.note('the password will not be shown again')
   }
-  if (endTokens) context.line(`revoked ${tokensText(answer.endedTokens)}`)
-  else if (!isNew && (newPassword || passwordStdin))
-    await offerToEndTokens(context, name, { mayAsk: !passwordStdin })
+  if (hasRevoked) listRevoked(context, revoked)
+  if (before?.role === 'admin' && (newPassword || passwordStdin))
+    context.note(`to review what was done as this admin, run: dps-node audit --user ${name}`)
 }
 
 /**
@@ -290,29 +298,22 @@ async function confirmWidening(
   throw new DpsError('CANCELLED', 'nothing was changed')
 }
 
-/**
- * Offers to revoke a user's tokens after a password change, because someone who knew the old
- * password may have created one.
- */
-async function offerToEndTokens(
-  context: CommandContext,
-  name: string,
-  { mayAsk }: { mayAsk: boolean },
-) {
-  const { client } = await context.running()
-  const { signal } = context
-  const { tokens } = await client.access.listTokens({}, { signal })
-  const count = tokens.filter(({ user }) => user === name).length
-  if (count === 0) return
-  const fact = `${name} still has ${tokensText(count)}`
-  if (mayAsk && (await isConfirmed(context, `${fact}; revoke them?`))) {
-    const { endedTokens } = await client.access.setUser({ name, endTokens: true }, { signal })
-    context.line(`revoked ${tokensText(endedTokens)}`)
-  } else context.note(`${fact}; revoke them with: dps-node user set ${name} --end-tokens`)
+function kindOf({ share, isDevice }: Token): string {
+  return share ? 'link' : isDevice ? 'device' : 'token'
 }
 
-function tokensText(count: number): string {
-  return count === 1 ? '1 token or link' : `${count} tokens and links`
+/** Lists the tokens, devices and links that a command has revoked. */
+function listRevoked(context: CommandContext, revoked: readonly Token[]): void {
+  context.line(
+    `revoked ${plural(revoked.length, 'token, device or link', 'tokens, devices and links')}`,
+  )
+  const rowOf = (token: Token) => [
+    `  ${kindOf(token)}`,
+    token.id,
+    shown(token.label),
+    foldersText(token),
+  ]
+  if (revoked.length > 0) context.table(revoked.map(rowOf), 4)
 }
 
 /**

@@ -13,6 +13,7 @@ interface InviteOptions {
   name?: string
   path?: string[]
   readOnly?: boolean
+  showPast?: boolean
   user?: string
   ttl?: number
 }
@@ -22,10 +23,17 @@ interface InviteOptions {
  * instructions.
  */
 export const deviceInvite: CliCommand = async (context, _, options) => {
-  const { name = '', path = [], readOnly = false, user = '', ttl = 0 } = options as InviteOptions
+  const {
+    name = '',
+    path = [],
+    readOnly = false,
+    showPast = false,
+    user = '',
+    ttl = 0,
+  } = options as InviteOptions
   const { client } = await context.running()
   const { code, device, isLocalOnly, ...answer } = await client.devices.inviteDevice(
-    { name, paths: path.map(withoutTrailingSlash), readOnly, user, ttlMs: ttl },
+    { name, paths: path.map(withoutTrailingSlash), readOnly, showPast, user, ttlMs: ttl },
     { signal: context.signal },
   )
   noteCreated(context, answer)

@@ -44,7 +44,7 @@ export async function newDeviceLogin(context: CommandContext, signal: AbortSigna
 export async function newDavPassword(
   context: CommandContext,
   folder: string | undefined,
-  readOnly: boolean,
+  limits: { readOnly: boolean; showPast: boolean },
 ) {
   const call = { signal: context.signal }
   const { device, client, isReadOnly } = await runningDevice(context)
@@ -59,7 +59,7 @@ export async function newDavPassword(
     const { entry } = await client.namespace.statPath({ path: folder ?? '/' }, call)
     return { origin, ...(await passwords.add(entry!.path)) }
   }
-  const request = { label: 'WebDAV', paths: folder === undefined ? [] : [folder], readOnly }
+  const request = { label: 'WebDAV', paths: folder === undefined ? [] : [folder], ...limits }
   const { secret, token } = await client.access.createToken(request, call)
   const { id } = token!
   try {

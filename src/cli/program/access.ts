@@ -9,6 +9,13 @@ const ROLES = ['reader', 'writer', 'admin']
 /** Option parser that collects the values of a repeatable option into an array. */
 export const repeated = (value: string, previous: string[] = []) => [...previous, value]
 
+/** Returns the option that shows a new token, device or S3 key the past of its folders. */
+export const showPastOfPath = () =>
+  new Option(
+    '--show-past',
+    'with --path, also show the versions, trash and history from before now',
+  )
+
 /** Registers the access control commands: `user`, `token`, `share`, `quota` and `audit`. */
 export function addAccessCommands({ program, act, leaf, group }: Build): void {
   const user = group('user', 'manage the users of the drive', 'user ls')
@@ -90,12 +97,14 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       .addOption(userQuota())
       .option(
         '--new-password',
-        'generate and print a new password; the user must log in again everywhere',
+        "generate and print a new password, and revoke the user's logins, tokens, devices and links",
       )
       .option('--password-stdin', 'read the new password from stdin')
-      .option(
-        '--end-tokens',
-        "revoke all of the user's tokens and links; changing the password alone doesn't revoke them",
+      .option('--keep-tokens', "keep the user's tokens, devices and links despite a new password")
+      .addOption(
+        new Option('--end-tokens', 'revoke them without changing the password').conflicts(
+          'keepTokens',
+        ),
       )
       .option('--force', "don't ask before giving the user more access"),
     async () => (await users()).userSet,
@@ -119,15 +128,23 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
     leaf(
       token,
       'create [label]',
-      'create and print a token with at most your own permissions',
+      'create and print a token that lets a program use files',
       'token create backup --path /backup --ttl 90d',
     )
       .option(
         '--path <path>',
-        'limit access to this folder; may be repeated (default: everything)',
+        'limit access to this folder; may be repeated; / is the whole drive, which is the default until there are other users',
         repeated,
       )
       .option('--read-only', 'allow only read access')
+      .addOption(showPastOfPath())
+      .addOption(
+        new Option(
+          '--admin',
+          'allow everything, including publishing and managing users and machines',
+        ).conflicts(['path', 'readOnly', 'metrics']),
+      )
+      .addOption(new Option('--metrics', 'allow only reading /metrics').conflicts('path'))
       .option(
         '--ttl <duration>',
         'expire the token after this duration',

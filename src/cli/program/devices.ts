@@ -1,6 +1,6 @@
 /** Defines the `device` subcommands. */
 import { durationArgument } from '../options.js'
-import { repeated } from './access.js'
+import { repeated, showPastOfPath } from './access.js'
 import type { Build } from './build.js'
 
 /**
@@ -25,10 +25,11 @@ export function addDeviceCommands({ act, leaf, group }: Build): void {
       .option('--name <name>', 'name of the device (default: its host name)')
       .option(
         '--path <path>',
-        'limit access to this folder; may be repeated (default: everything)',
+        'limit access to this folder; may be repeated; / is the whole drive, which is the default until there are other users',
         repeated,
       )
       .option('--read-only', 'allow only read access')
+      .addOption(showPastOfPath())
       .option('--user <name>', 'assign the device to this user, limiting it to their permissions')
       .option(
         '--ttl <duration>',

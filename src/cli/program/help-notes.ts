@@ -90,6 +90,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   ],
   token: [
     'The cluster stores only the hash of a token, so the token cannot be shown again.',
+    'Once the drive has other users, an admin must pass --path, --metrics or --admin. A single admin account counts as your own.',
     'Anything created with a token expires or is revoked along with it. A read-only token cannot create tokens or links, or take locks.',
     'With a token that is limited to certain folders, commands accept only paths in those folders, and no CIDs.',
     'Each user can have up to 1,000 tokens and links. Expired ones are removed from the lists after 30 days.',

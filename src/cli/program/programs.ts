@@ -1,13 +1,18 @@
 /** Defines the `s3` and `connect` commands, which give other programs access to the drive. */
 import type { Command } from 'commander'
+import { showPastOfPath } from './access.js'
 import type { Build } from './build.js'
 
 /** Registers `connect` and the `s3` subcommands, which manage access keys and public buckets. */
 export function addProgramCommands({ program, act, leaf, group }: Build): void {
   const withLimits = (command: Command) =>
     command
-      .option('--path <path>', 'limit access to this folder or bucket (default: everything)')
+      .option(
+        '--path <path>',
+        'limit access to this folder or bucket; / is the whole drive, which is the default until there are other users',
+      )
       .option('--read-only', 'allow only read access')
+      .addOption(showPastOfPath())
   act(
     withLimits(
       leaf(

@@ -15,6 +15,8 @@ interface Recipe<Access> {
   config(access: Access): string
   /** Instructions for making the program trust the cluster's certificate, saved as `ca.crt`. */
   trust: string
+  /** The only bucket that the program needs, unless the user chooses another place. */
+  path?: string
 }
 
 interface S3Access {
@@ -66,6 +68,7 @@ force_path_style = true${prefix.includes('/') ? '\nno_check_bucket = true' : ''}
 # then, for example: restic ${access.readOnly ? '--no-lock snapshots' : 'init'}`
     },
     trust: 'run restic with --cacert ca.crt',
+    path: '/backups',
   },
 }
 
@@ -129,6 +132,7 @@ const BASIC_WITHOUT_TLS = String.raw`Explorer sends passwords without TLS only i
 interface ConnectOptions {
   path?: string
   readOnly?: boolean
+  showPast?: boolean
 }
 
 /**
@@ -172,11 +176,12 @@ interface Connected {
 async function connectS3(
   context: CommandContext,
   program: string,
-  { path = '/', readOnly = false }: ConnectOptions,
+  options: ConnectOptions,
 ): Promise<Connected> {
-  const { config, trust } = S3_PROGRAMS[program]!
-  const key = await createKey(context, { path, readOnly })
-  const prefix = withoutTrailingSlash(path).replace(/^(s3:\/)?\//, '')
+  const { config, trust, path: usual } = S3_PROGRAMS[program]!
+  const { path = usual, readOnly = false, showPast = false } = options
+  const key = await createKey(context, { path, readOnly, showPast })
+  const prefix = withoutTrailingSlash(path ?? '/').replace(/^(s3:\/)?\//, '')
   return {
     config: config({ ...key, prefix, readOnly }),
     trust: key.needsCa ? trust : undefined,
@@ -187,7 +192,7 @@ async function connectS3(
 async function connectDav(
   context: CommandContext,
   program: string,
-  { path, readOnly = false }: ConnectOptions,
+  { path, readOnly = false, showPast = false }: ConnectOptions,
 ): Promise<Connected> {
   const { config, trust, needsTls } = DAV_PROGRAMS[program]!
   const folder = withoutTrailingSlash(clusterPath(path ?? '/'))
@@ -197,7 +202,7 @@ async function connectDav(
     const { origin, id, password } = await newDavPassword(
       context,
       folder === '/' ? undefined : folder,
-      readOnly,
+      { readOnly, showPast },
     )
     context.note('note: this address works on this computer while dps-node is running')
     if (needsTls) context.note(`note: ${BASIC_WITHOUT_TLS}`)
@@ -206,8 +211,8 @@ async function connectDav(
   }
   const { client, url: ownUrl } = await context.running()
   const { signal } = context
-  // The program stores the token in a file, so the token must not have admin rights.
-  const request = { label: 'WebDAV', paths: [folder], readOnly, role: 'writer' as const }
+  const paths = path === undefined ? [] : [folder]
+  const request = { label: 'WebDAV', paths, readOnly, showPast, role: 'writer' as const }
   const { secret, token, url, ca } = await client.access.createToken(request, { signal })
   const origin = url || ownUrl
   if (needsTls && !origin.startsWith('https:')) {

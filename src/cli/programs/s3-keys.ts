@@ -8,11 +8,12 @@ import { localDay, shown } from '../output/format.js'
 /** Creates an S3 access key, and returns it with an endpoint that this machine can reach. */
 export async function createKey(
   context: CommandContext,
-  { path, readOnly, user = '' }: { path: string; readOnly: boolean; user?: string | undefined },
+  { path, readOnly = false, showPast = false, user = '' }: KeyOptions,
 ) {
   const { client, url } = await context.running()
   // A bucket has the same permissions as the top-level folder with the same name.
-  const request = { path: clusterPath(path).replace(/^s3:\//, ''), readOnly, user }
+  const folder = path === undefined ? '' : clusterPath(path).replace(/^s3:\//, '')
+  const request = { path: folder, readOnly, showPast, user }
   const key = await client.s3.createKey(request, { signal: context.signal })
   // The node reports the endpoint for its own machine. A remote caller can use the API's URL
   // instead, which also serves S3 unless it requires a shared key.
@@ -26,8 +27,9 @@ export async function createKey(
 }
 
 interface KeyOptions {
-  path?: string
+  path?: string | undefined
   readOnly?: boolean
+  showPast?: boolean
   user?: string
 }
 
@@ -36,8 +38,7 @@ interface KeyOptions {
  * later.
  */
 export const keyCreate: CliCommand = async (context, _, options) => {
-  const { path = '/', readOnly = false, user } = options as KeyOptions
-  const key = await createKey(context, { path, readOnly, user })
+  const key = await createKey(context, options as KeyOptions)
   const { id: accessKeyId, secret: secretAccessKey, endpoint, region } = key
   if (context.json) {
     context.value({ accessKeyId, secretAccessKey, endpoint, region })

@@ -13,6 +13,7 @@ import { networkOf } from '../../parsing/index.js'
 /**
  * The kind of operation that a call performs:
  * - `probe`: checks whether the node is working
+ * - `metrics`: reads the metrics without any access to files. Only for tokens with that purpose
  * - `read`: reads files, paths or the node's state
  * - `write`: changes files or paths
  * - `self`: changes only the caller's own resources, such as sessions or tokens. Read-only tokens
@@ -28,6 +29,7 @@ import { networkOf } from '../../parsing/index.js'
  */
 export type Verb =
   | 'probe'
+  | 'metrics'
   | 'read'
   | 'write'
   | 'self'
@@ -333,6 +335,9 @@ function forbidden(principal: Principal, verb: Verb): DpsError {
       },
     )
   }
+  if (principal.verbs.has('metrics')) {
+    return new DpsError('PERMISSION_DENIED', `${name} can read only the metrics`)
+  }
   const [message, hintForUser] =
     verb === 'manage'
       ? [`${name} is not an admin`, 'an admin can change this: dps-node user set NAME --role admin']
@@ -340,8 +345,7 @@ function forbidden(principal: Principal, verb: Verb): DpsError {
           `${name} has read-only access`,
           'an admin can change this: dps-node user set NAME --role writer',
         ]
-  const hintForToken =
-    'the permissions of a device or token are fixed; do this on a machine that hosts the drive, or ask an admin for another token: dps-node token create'
+  const hintForToken = `the permissions of a device or token are fixed; do this on a machine that hosts the drive, or ask an admin for another token: dps-node token create ${verb === 'manage' ? '--admin' : '--path FOLDER'}`
   return new DpsError('PERMISSION_DENIED', message, {
     hint: principal.token === undefined ? hintForUser : hintForToken,
   })

@@ -22,6 +22,7 @@ import {
   mayUse,
   type Principal,
   ROLE_VERBS,
+  seesEverything,
   type Verb,
   writeScopeOf,
 } from './principal.js'
@@ -289,6 +290,10 @@ function textOf({ verbs, credential, ...principal }: Principal): string {
 /** Returns the verbs and folders of a token, which never exceed those of its user. */
 function tokenRights(token: AccessToken, user: User | undefined) {
   const { role, ...folders } = limitedBy(token, user)
+  if (token.forMetrics) {
+    const verbs = new Set<Verb>(seesEverything(folders) ? ['probe', 'metrics'] : ['probe'])
+    return { verbs, paths: [], readOnlyPaths: [] }
+  }
   const verbs = new Set(ROLE_VERBS[role])
   // A read-only token can't change anything, not even what a logged-in reader can.
   if (role === 'reader') verbs.delete('self')

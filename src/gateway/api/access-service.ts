@@ -29,12 +29,13 @@ import {
 } from '../../metadata/index.js'
 import { type BrowserSessions, loginUrl } from '../access/browser-sessions.js'
 import { hashPassword, newPassword } from '../access/passwords.js'
-import { authorise, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
+import { authorise, EVERYTHING, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
 import { checkMayGrant, newToken } from '../access/principals.js'
 import type { AuditLog } from '../audit/audit-log.js'
 import type { UserControl, WebControl } from '../services.js'
 import { type AccountMethodsComponents, accountMethods } from './account-methods.js'
 import type { ServiceOptions } from './api-call.js'
+import { checkDefaultScope, withOwnStart } from './credential-scope.js'
 import { checkFolders, createFolders, type FolderMaker, surveyFolders } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import {
@@ -187,17 +188,20 @@ export function accessService(
         call.outlivesRights = true
         await people.change(change, options)
         const isSelf = name === call.principal.user
+        // Somebody who knew the old password may have left a token, a device or a link.
+        const isReset = password !== '' && !isNew && !isSelf && !request.keepTokens
+        const revoked = request.endTokens || isReset ? await revokeTokensOf(name, people, call) : []
         await createFolders(
           namespace,
           createdFolders,
           isSelf ? { ...options, caller: undefined } : options,
         )
-        const endedTokens = request.endTokens ? await revokeTokensOf(name, people, call) : 0
         const user = (await people.users(options)).find((user) => user.name === name)
         return {
           ...(user && { user: userToWire(user, people) }),
           ...(request.newPassword && { password }),
-          endedTokens,
+          endedTokens: revoked.length,
+          revoked: revoked.map((token) => tokenToWire(token, people)),
           createdFolders,
           ...remote(),
         }
@@ -231,17 +235,25 @@ export function accessService(
       paths: noPaths,
       size: SCRYPT_SIZE,
       async run(request, call) {
-        const { label, paths, ttlMs, limitBytes, limitFiles } = request
+        const { label, paths, ttlMs, limitBytes, limitFiles, forMetrics } = request
         const { principal, options } = call
         const share = request.share || undefined
         if (share !== undefined && paths.length !== 1) {
           throw new DpsError('INVALID_ARGUMENT', 'a link must have exactly one path')
         }
-        const rights = {
-          role: roleFor(share, request, principal),
-          paths: paths.length > 0 ? paths : principal.paths,
+        if (forMetrics && (paths.length > 0 || request.role !== '')) {
+          throw new DpsError('INVALID_ARGUMENT', "a token for metrics can't have folders or a role")
         }
+        // The metrics cover all users, so their token depends on access to the whole drive.
+        const rights = forMetrics
+          ? { role: 'reader' as const, paths: EVERYTHING, forMetrics }
+          : {
+              role: roleFor(share, request, principal),
+              paths: paths.length > 0 ? paths : principal.paths,
+            }
         checkMayGrant(principal, rights)
+        if (paths.length === 0 && rights.role !== 'admin' && !forMetrics)
+          await checkDefaultScope('token', principal, people, options)
         if (share === 'drop') authorise(principal, { verb: 'write', paths })
         await checkTokenLimit(principal, people, options)
         if (share === 'view') checkMayPublish(principal, paths[0]!, people)
@@ -265,14 +277,13 @@ export function accessService(
           password: hash,
           ...rights,
         }
-        const created = await people.change(
-          {
-            type: 'createToken',
-            ...token,
-            ttlMs: lifetimeFor(principal, ttlMs, clock),
-          },
-          options,
-        )
+        const create = (past = {}) =>
+          people.change(
+            { type: 'createToken', ...token, ...past, ttlMs: lifetimeFor(principal, ttlMs, clock) },
+            options,
+          )
+        // Guests have no way to read the past.
+        const created = await (share === undefined ? withOwnStart(request, create) : create())
         await createFolders(namespace, missing, options)
         const answer = {
           secret: text,
@@ -350,7 +361,7 @@ export function accessService(
           })
         }
         // Descendants beyond the per-command limit also stop working once their ancestor is gone.
-        const ids = withDescendants(id, tokens).slice(0, TOKENS_REMOVED_MAX)
+        const ids = withDescendants([id], tokens).slice(0, TOKENS_REMOVED_MAX)
         call.outlivesRights = true
         await people.change({ type: 'removeTokens', ids }, call.options)
         return {}
@@ -444,7 +455,7 @@ export function lifetimeFor({ expiresAtMs }: Principal, wantedMs: number, clock:
 
 /**
  * Returns the role of a new token or link. An upload link needs the writer role, because its guests
- * add files.
+ * add files. A token is an admin's only on request.
  */
 function roleFor(
   share: ShareKind | undefined,
@@ -453,7 +464,7 @@ function roleFor(
 ): UserRole {
   if (share === 'drop') return 'writer'
   if (readOnly || share === 'view') return 'reader'
-  return role || roleOf(principal)
+  return role || (principal.verbs.has('write') ? 'writer' : 'reader')
 }
 
 /**
@@ -531,6 +542,8 @@ function tokenToWire(
     suspendedPaths,
     ...(share !== '' && token.paths.length === 0 && { paths: suspendedPaths }),
     ...(share !== '' && linkQuota(token)),
+    ...(token.forMetrics && { paths: [] }),
+    isDevice: token.device !== undefined,
     share,
     readOnlyPaths: readOnlyPathsOf(token, people),
     hasPassword: password !== undefined,

@@ -97,7 +97,7 @@ export function accountMethods({
           { type: 'setUser', name, isNew: false, password, keptLogin },
           call.options,
         )
-        return { endedTokens: endTokens ? await revokeTokensOf(name, people, call) : 0 }
+        return { endedTokens: endTokens ? (await revokeTokensOf(name, people, call)).length : 0 }
       },
     },
     addPasskey: {

@@ -4,6 +4,7 @@ import {
   type Device,
   type DeviceService,
   type Init,
+  type InviteDeviceRequest,
   type KnownNode,
   PAIR_STATES,
   type PairReport,
@@ -36,6 +37,7 @@ import type { DeviceControl, QuestionControl, UserControl } from '../services.js
 import { checkTokenLimit, lifetimeFor, type NodeAddresses } from './access-service.js'
 import type { ApiCall } from './api-call.js'
 import { CallConnection } from './call-connection.js'
+import { checkDefaultScope, withOwnStart } from './credential-scope.js'
 import { checkFolders, createFolders, type FolderMaker } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import { ownTokens, readOnlyPathsOf, suspendedPathsOf, withVisiblePaths } from './own-tokens.js'
@@ -70,11 +72,13 @@ export function deviceService(
   { remote }: Pick<NodeAddresses, 'remote'>,
 ): ServiceMethods<typeof DeviceService> {
   const createToken = async (
-    wanted: { name: string; user: string; paths: readonly string[]; readOnly: boolean },
+    wanted: Omit<InviteDeviceRequest, 'ttlMs'>,
     { device, ttlMs }: { device: NonNullable<AccessToken['device']>; ttlMs: number },
     { principal, options }: ApiCall,
   ) => {
     if (wanted.name !== '') checkDeviceName(wanted.name)
+    if (wanted.user === '' && wanted.paths.length === 0)
+      await checkDefaultScope('device', principal, people, options)
     const user = wanted.user || (principal.user ?? '')
     const holder = await holderOf(user, principal, people, options)
     const paths = wanted.paths.length > 0 ? wanted.paths : holder.paths
@@ -91,9 +95,11 @@ export function deviceService(
     const { id, secretHash, secret, text } = newToken()
     const parent = principal.token ?? ''
     const token = { id, secretHash, user, label: wanted.name, role, paths, parent, device } as const
-    const times = await people.change(
-      { type: 'createToken', ...token, ttlMs: lifetimeFor(principal, ttlMs, clock) },
-      options,
+    const times = await withOwnStart(wanted, (past) =>
+      people.change(
+        { type: 'createToken', ...token, ...past, ttlMs: lifetimeFor(principal, ttlMs, clock) },
+        options,
+      ),
     )
     await createFolders(namespace, missing, options)
     return { token: { ...token, ...times }, secret, text, createdFolders: missing }

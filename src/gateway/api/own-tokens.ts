@@ -19,7 +19,7 @@ export async function ownTokens(
   if (principal.verbs.has('manage')) return tokens
   if (principal.token === undefined)
     return tokens.filter(({ userId }) => userId === principal.userId)
-  const ids = new Set(withDescendants(principal.token, tokens))
+  const ids = new Set(withDescendants([principal.token], tokens))
   return tokens.filter(({ id }) => ids.has(id))
 }
 
@@ -63,32 +63,36 @@ export function withVisiblePaths<
 }
 
 /**
- * Returns `id` followed by the ids of all tokens that were created with that token, directly or
+ * Returns `roots` followed by the ids of all tokens that were created with those tokens, directly or
  * indirectly.
  */
-export function withDescendants(id: string, tokens: readonly AccessToken[]): string[] {
+export function withDescendants(
+  roots: readonly string[],
+  tokens: readonly AccessToken[],
+): string[] {
   const children = new Map<string, string[]>()
   for (const { id, parent } of tokens) {
     if (!children.get(parent)?.push(id)) children.set(parent, [id])
   }
-  const ids = new Set([id])
+  const ids = new Set(roots)
   for (const parent of ids) for (const child of children.get(parent) ?? []) ids.add(child)
   return [...ids]
 }
 
 /**
- * Revokes all of a user's tokens and links, except the calling token and its ancestors.
+ * Revokes all of a user's tokens, devices and links, and whatever was created with them, except the
+ * calling token and its ancestors.
  *
  * Call this after the change that revokes the user's sessions. Otherwise an attacker with a stolen
  * session could create a token after the list has been read.
  *
- * @returns the number of tokens and links revoked
+ * @returns the tokens, devices and links that were revoked
  */
 export async function revokeTokensOf(
   user: string,
   people: Pick<UserControl, 'tokens' | 'change'>,
   { principal, options: { signal, actor } }: ApiCall,
-): Promise<number> {
+): Promise<AccessToken[]> {
   const tokens = await people.tokens({ signal })
   const ended = new Map(
     tokens.filter((token) => token.user === user).map((token) => [token.id, token]),
@@ -100,10 +104,11 @@ export async function revokeTokensOf(
   ) {
     ended.delete(kept.id)
   }
+  const ids = new Set(withDescendants([...ended.keys()], tokens))
   // Omit the caller's credential, because the preceding change has already checked it and may have
   // revoked it.
-  for await (const ids of batches([...ended.keys()], TOKENS_REMOVED_MAX)) {
-    await people.change({ type: 'removeTokens', ids }, { signal, actor })
+  for await (const batch of batches([...ids], TOKENS_REMOVED_MAX)) {
+    await people.change({ type: 'removeTokens', ids: batch }, { signal, actor })
   }
-  return ended.size
+  return tokens.filter(({ id }) => ids.has(id))
 }

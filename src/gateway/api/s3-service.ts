@@ -5,6 +5,7 @@ import { DpsError } from '../../base/index.js'
 import type { Buckets } from '../../drive/index.js'
 import { isInScope, leadsToScope, rightsOfUser, type User } from '../../metadata/index.js'
 import type { S3KeyControl, UserControl } from '../services.js'
+import { checkDefaultScope, withOwnStart } from './credential-scope.js'
 import type { ServiceMethods } from './methods.js'
 
 /** The region that the node reports. It is AWS's original region, which every S3 client knows. */
@@ -13,7 +14,7 @@ export const S3_REGION = 'us-east-1'
 export interface S3ServiceComponents {
   s3Keys: S3KeyControl
   buckets: Pick<Buckets, 'public'>
-  people: Pick<UserControl, 'user' | 'catchUp'>
+  people: Pick<UserControl, 'user' | 'users' | 'catchUp'>
 }
 
 /**
@@ -28,13 +29,16 @@ export function s3Service(
   return {
     createKey: {
       verb: 'login',
-      async run({ path, readOnly, user }, { options }) {
+      async run({ path, readOnly, user, showPast }, { principal, options }) {
+        if (path === '' && user === '') await checkDefaultScope('key', principal, people, options)
         const rights = { path: path || '/', readOnly, ...(user !== '' && { user }) }
         if (user !== '') {
           await people.catchUp(options)
           checkSharesFolder(people.user(user), rights.path)
         }
-        const { id, secret } = await keys.create(rights, options)
+        const { id, secret } = await withOwnStart({ paths: [rights.path], showPast }, (past) =>
+          keys.create({ ...rights, ...past }, options),
+        )
         return { id, secret, endpoint: endpoint(), region: S3_REGION }
       },
     },

@@ -184,7 +184,10 @@ async function logOut({ people }: OcsComponents, call: ApiCall): Promise<[]> {
   if (people.token(token)?.device !== 'joined') {
     throw new DpsError('PERMISSION_DENIED', `${name} is not a device`)
   }
-  const ids = withDescendants(token, await people.tokens(call.options)).slice(0, TOKENS_REMOVED_MAX)
+  const ids = withDescendants([token], await people.tokens(call.options)).slice(
+    0,
+    TOKENS_REMOVED_MAX,
+  )
   call.outlivesRights = true
   await people.change({ type: 'removeTokens', ids }, call.options)
   return []

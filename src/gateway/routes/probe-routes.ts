@@ -40,13 +40,15 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     ),
     probe('/metrics', 'metrics', async ({ response, sender }, { principal }) => {
       // The metrics cover the files and calls of all users.
-      if (isKnown(principal)) authorise(principal, { verb: 'read', paths: EVERYTHING })
-      else if (!sender.isLocal) {
+      if (isKnown(principal)) {
+        if (!principal.verbs.has('metrics'))
+          authorise(principal, { verb: 'read', paths: EVERYTHING })
+      } else if (!sender.isLocal) {
         throw new DpsError(
           'UNAUTHENTICATED',
           'a token is required to read the metrics from another machine or through a proxy',
           {
-            hint: 'create one with: dps-node token create metrics --read-only',
+            hint: 'create one with: dps-node token create --metrics',
           },
         )
       }

@@ -104,7 +104,7 @@ export class S3Keys extends WorkerPart {
    * `MetadataClient.execute`.
    */
   async create(
-    rights: Pick<S3Key, 'path' | 'readOnly' | 'user'>,
+    wanted: Pick<S3Key, 'path' | 'readOnly' | 'user'> & { hidesPast?: boolean },
     options: AbortOptions = {},
   ): Promise<S3KeyWithSecret> {
     const { metadata, memberKeys } = this.#components
@@ -115,7 +115,8 @@ export class S3Keys extends WorkerPart {
     const known = used && (await memberKeys.find(used, options).catch(() => undefined))
     const key = known || (await memberKeys.createSecret())
     const sealed = key.encrypt(Buffer.from(`${id}:${secret}`))
-    await metadata.execute({ type: 'createS3Key', id, sealed, ...rights }, options)
+    await metadata.execute({ type: 'createS3Key', id, sealed, ...wanted }, options)
+    const { hidesPast: _, ...rights } = wanted
     return { id, secret, ...rights, createdAtMs: Date.now() }
   }
 

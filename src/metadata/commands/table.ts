@@ -115,7 +115,10 @@ export function encodeCommand(command: Command, level = programLevel()): WireCom
   throw new DpsError(
     'FAILED_PRECONDITION',
     "some members of the cluster run an older version of dps-node that doesn't support this",
-    { hint: 'to see which members need an update, run: dps-node cluster status' },
+    {
+      reason: 'OLDER_MEMBERS',
+      hint: 'to see which members need an update, run: dps-node cluster status',
+    },
   )
 }
 

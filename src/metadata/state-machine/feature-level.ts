@@ -58,7 +58,7 @@ export const RELEASES: Release[] = [
   {
     name: '0.6.0',
     commands: [],
-    versions: {},
+    versions: { 142: 3, 160: 4 },
   },
 ]
 

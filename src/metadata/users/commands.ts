@@ -42,8 +42,10 @@ import {
 } from '../state-machine/index.js'
 import { deviceKey, readDevice } from './devices.js'
 import {
+  bareGrant,
   bindHolders,
   GrantTable,
+  hidePast,
   inheritedPaths,
   keepFolders,
   readGrants,
@@ -217,7 +219,8 @@ const createToken = defineCommand({
   tag: 142,
   request: wire.CreateToken,
   result: wire.TokenTimes,
-  version: 2,
+  version: 3,
+  leastVersion: ({ hidesPast, forMetrics }) => (hidesPast || forMetrics ? 3 : 2),
   check: ({ id, parent, password, label, paths, user, ttlMs }) => {
     checkTokenId(id)
     if (parent !== '') checkTokenId(parent)
@@ -234,7 +237,7 @@ const createToken = defineCommand({
         ? 'createLink'
         : 'createToken',
     subject: withValues(tokenName(token), [
-      token.share ?? token.role,
+      token.share ?? (token.forMetrics ? 'metrics' : token.role),
       lifetimeText(token.ttlMs),
       token.password && 'with a password',
       ...token.paths.slice(1),
@@ -242,8 +245,8 @@ const createToken = defineCommand({
     path: token.paths[0],
     isRoutine: token.role !== 'admin',
   }),
-  apply: (context, { ttlMs, ...token }) => {
-    const { view, timeMs, proposer } = context
+  apply: (context, { ttlMs, hidesPast, forMetrics, ...token }) => {
+    const { view, timeMs, proposer, commandVersion } = context
     const user = token.user === '' ? undefined : readUser(view, token.user)
     if (token.user !== '' && user === undefined) throw noUser(token.user)
     if (readToken(view, token.id) !== undefined) {
@@ -256,6 +259,7 @@ const createToken = defineCommand({
     const expiresAtMs = ttlMs === 0 ? 0 : timeMs + ttlMs
     const record = {
       ...token,
+      ...(commandVersion >= 3 && forMetrics && { forMetrics }),
       userId: user?.id ?? 0,
       issuer: proposer?.peerId ?? '',
       createdAtMs: timeMs,
@@ -263,7 +267,8 @@ const createToken = defineCommand({
     }
     const folderId = token.share && bindLink(context, token.paths[0] ?? '/')
     view.put(tokenKey(token.id), TOKENS.encode({ ...record, folderId }))
-    if (context.commandVersion >= 2) bindHolders(context, [tokenKey(token.id)], true)
+    if (commandVersion >= 2) bindHolders(context, [tokenKey(token.id)], true)
+    if (commandVersion >= 3 && hidesPast) hidePast(context, tokenKey(token.id))
     return { createdAtMs: timeMs, expiresAtMs }
   },
 })
@@ -579,7 +584,7 @@ function regrant(
       const holder = readHolder(view, key)!
       if (holder.user !== user.key || holder.isLink) continue
       const renew = (grant: Grant) =>
-        grant.path === path && isLost(grant) ? { path, formerPaths: [] } : grant
+        grant.path === path && isLost(grant) ? bareGrant(grant) : grant
       table.set(holder, readGrants(view, key)!.map(renew))
     }
   }

@@ -36,6 +36,7 @@ import {
 } from '../namespace/index.js'
 import { type ApplyContext, type Getter, type KeyText, PREFIX } from '../state-machine/index.js'
 import {
+  bareGrant,
   chainOf,
   entriesAlong,
   foldersOf,
@@ -154,7 +155,7 @@ class GrantFollower {
     const isUser = holder.key.startsWith(PREFIX.users)
     if (isUser || fitsInRecord({ paths: kept.map(({ path }) => path) })) return kept
     // A token loses its grants instead of failing the command, because anyone can create tokens.
-    return before.map(({ path }) => ({ path, formerPaths: [], isSuspended: true }))
+    return before.map((grant) => ({ ...bareGrant(grant), isSuspended: true }))
   }
 
   #follow(holder: GrantHolder, grant: Grant, outer: () => Folders): Grant[] {

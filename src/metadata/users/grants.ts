@@ -294,6 +294,22 @@ export function bindHolders(context: ApplyContext, keys: readonly KeyText[], isN
   table.save()
 }
 
+/** Starts the grants of a token or S3 key at the current command, which has just bound them. */
+export function hidePast({ view, index }: ApplyContext, key: KeyText): void {
+  const grants = readGrants(view, key)!.map(({ earlierReach: _, ...grant }) => grant)
+  const table = new GrantTable(view)
+  table.set(
+    readHolder(view, key)!,
+    grants.map((grant) => ({ ...grant, sinceIndex: index })),
+  )
+  table.save()
+}
+
+/** Returns a token's or S3 key's grant without what it knows of its entry. It keeps its start. */
+export function bareGrant({ path, sinceIndex }: Grant): Grant {
+  return { path, formerPaths: [], ...(sinceIndex && { sinceIndex }) }
+}
+
 /** Makes granted folders explicit, so that they are not removed along with their last S3 key. */
 export function keepFolders(context: ApplyContext, paths: readonly string[]): void {
   for (const path of paths) {

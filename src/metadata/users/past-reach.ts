@@ -5,8 +5,9 @@
  * that point in the log, unless an admin has chosen to show the past of one of their folders. Time
  * is measured in log indexes, so a wrong clock has no effect.
  *
- * Only a user's grants have a start. Tokens, devices and S3 keys never exceed their user, so they
- * follow without one. A grant from before feature level 4 has no start, and covers the whole past.
+ * A token, device or S3 key has a start of its own if it was limited to folders when it was created.
+ * It never exceeds its user or its parent token either way. A grant without a start, such as one
+ * from an older release, covers the whole past.
  */
 
 import { type Folders, WriteScope } from '../../base/index.js'

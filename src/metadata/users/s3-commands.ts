@@ -3,19 +3,20 @@
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import { defineCommand, withValues } from '../state-machine/index.js'
-import { bindHolders, unbindHolders } from './grants.js'
+import { bindHolders, hidePast, unbindHolders } from './grants.js'
 import { noUser, readUser, S3_KEYS, s3KeyKey } from './records.js'
 
 const createS3Key = defineCommand({
   type: 'createS3Key',
   tag: 160,
   request: wire.CreateS3Key,
-  version: 3,
+  version: 4,
+  leastVersion: ({ hidesPast }) => (hidesPast ? 4 : 3),
   audit: ({ id, path, readOnly, user }) => ({
     subject: withValues(user ? `${id} of ${user}` : id, [readOnly ? 'reader' : 'writer']),
     path,
   }),
-  apply: (context, { id, ...record }) => {
+  apply: (context, { id, hidesPast, ...record }) => {
     const { view, timeMs, proposer, commandVersion } = context
     const key = s3KeyKey(id)
     if (view.get(key) !== undefined)
@@ -25,6 +26,7 @@ const createS3Key = defineCommand({
     const origin = { createdAtMs: timeMs, issuer: proposer?.peerId ?? '' }
     view.put(key, S3_KEYS.encode({ ...record, ...origin, ...(user && { userId: user.id }) }))
     if (commandVersion >= 3) bindHolders(context, [key], true)
+    if (commandVersion >= 4 && hidesPast) hidePast(context, key)
     return {}
   },
 })

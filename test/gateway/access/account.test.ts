@@ -162,16 +162,15 @@ test('guesses of the old password count as failed logins', async () => {
   expect(new Set(codes)).toEqual(new Set(['permission_denied', 'resource_exhausted']))
 })
 
-test('a password change offers to revoke tokens, and a new user inherits nothing from a former user of the same name', async () => {
+test('a reset with --keep-tokens leaves them until --end-tokens, and a new user inherits nothing from a former user of the same name', async () => {
   const peer = await startPeer('a')
   await addMira(peer)
   const { secret } = await (await browserAt(peer)).call('CreateToken')
   const { access } = clientOf(peer, secret)
   const run = (argv: string) => cli(['--data-dir', peer.dataDir, ...argv.split(' ')])
-  const changed = await run('user set mira --new-password')
-  expect(changed.stderr).toContain('revoke them with: dps-node user set mira --end-tokens')
+  const changed = await run('user set mira --new-password --keep-tokens')
   expect(await access.whoAmI({})).toMatchObject({ user: 'mira' })
-  expect((await run('user set mira --end-tokens')).stdout).toContain('revoked 1 token or link')
+  expect((await run('user set mira --end-tokens')).stdout).toContain('revoked 1 token')
   await expect(access.whoAmI({})).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
 
   const old = await browserAt(peer, /password: (.*)/.exec(changed.stdout)![1])

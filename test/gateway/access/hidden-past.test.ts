@@ -191,18 +191,56 @@ test('somebody with the whole drive reads no dropped data or chunks by CID, but 
   expect(await get(`/v1/content/${cid}`)).toBe(`published ${top}`)
 })
 
-test('admins and tokens for no user see the whole past, and what a person creates does not', async () => {
+test('admins see the whole past, and a token sees it on request, but only as far as its creator does', async () => {
   const top = unique()
   await discard(`${top}/old`)
   const user = await person([top])
   const tokenOf = async (client: ApiClient) =>
-    holderOf((await client.access.createToken({ paths: [top] })).secret)
+    holderOf((await client.access.createToken({ paths: [top], showPast: true })).secret)
   expect(await (await tokenOf(owner)).trash()).toEqual(['old'])
   expect(await (await tokenOf(user.client)).trash()).toEqual([])
   await user.edit({ role: 'admin' })
   expect(await user.trash()).toEqual(['old'])
   await user.edit({ role: 'writer' })
   expect(await user.trash()).toEqual([])
+})
+
+test('a token or device that is limited to a folder starts without its past, and so do its tokens', async () => {
+  const [top, renamed] = [unique(), unique()]
+  const { name: user } = await person([top])
+  const height = await discard(`${top}/old`)
+  const paths = [top]
+  const holders = [
+    await owner.access.createToken({ paths }),
+    await owner.devices.addAppDevice({ paths }),
+    await owner.devices.addAppDevice({ paths, user }),
+  ].map(({ secret }) => holderOf(secret))
+  for (const request of [{}, { paths, showPast: true }])
+    holders.push(holderOf((await holders[0]!.client.access.createToken(request)).secret))
+  const shown = holderOf((await owner.devices.addAppDevice({ paths, showPast: true })).secret)
+  await discard(`${top}/new`)
+  for (const { get } of holders) expect(await get(`/v1/files${top}/old?at=${height}`)).toBe(404)
+  await move(top, renamed)
+  for (const { trash } of holders) expect(await trash()).toEqual(['new'])
+  expect(await shown.trash()).toEqual(['new', 'old'])
+})
+
+test('an S3 key that is limited to a bucket starts without its earlier versions', async () => {
+  const admin = new S3Client(await owner.s3.createKey({ path: '/' }))
+  const body = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+  await admin.send('PUT', '/limited')
+  await admin.send('PUT', '/limited?versioning', { body })
+  const save = async (body: string) =>
+    (await admin.send('PUT', '/limited/plan', { body })).headers.get('x-amz-version-id')!
+  const ids = [await save('secret'), await save('redacted')]
+  const keyWith = async (showPast: boolean) =>
+    new S3Client(await owner.s3.createKey({ path: '/limited', showPast }))
+  const [plain, shown] = [await keyWith(false), await keyWith(true)]
+  ids.push(await save('third'))
+  const listed = valuesOf(await plain.send('GET', '/limited?versions'), 'VersionId')
+  expect(listed).toEqual([ids[2], ids[1]])
+  expect((await plain.send('GET', `/limited/plan?versionId=${ids[0]}`)).status).toBe(404)
+  expect((await shown.send('GET', `/limited/plan?versionId=${ids[0]}`)).text).toBe('secret')
 })
 
 test('a folder keeps its start when it is renamed, narrowed, widened or made read-only', async () => {
@@ -298,7 +336,7 @@ test('undo reveals no earlier names in a private folder that was restored into a
 })
 
 test("a person's S3 key neither lists, reads nor uncovers earlier versions", async () => {
-  const admin = new S3Client(await owner.s3.createKey({}))
+  const admin = new S3Client(await owner.s3.createKey({ path: '/' }))
   const body = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
   await admin.send('PUT', '/kept')
   await admin.send('PUT', '/kept?versioning', { body })
@@ -325,7 +363,7 @@ test("a person's S3 key neither lists, reads nor uncovers earlier versions", asy
 })
 
 test('a hidden S3 version stays hidden when it takes over a later delete marker', async () => {
-  const admin = new S3Client(await owner.s3.createKey({}))
+  const admin = new S3Client(await owner.s3.createKey({ path: '/' }))
   const send = async (...request: Parameters<S3Client['send']>) =>
     (await admin.send(...request)).headers.get('x-amz-version-id')!
   const body = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'

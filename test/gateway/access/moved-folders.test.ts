@@ -136,7 +136,7 @@ describe('a rename', () => {
   })
 
   test('of a bucket takes its keys along', async () => {
-    const admin = new S3Client(await owner.s3.createKey({}))
+    const admin = new S3Client(await owner.s3.createKey({ path: '/' }))
     const s3 = new S3Client(await owner.s3.createKey({ path: '/logs/app' }))
     for (const path of ['/logs', '/logs/app/a']) await admin.send('PUT', path)
     await move('s3://logs', 's3://archive')

@@ -245,7 +245,7 @@ test('the folder of a user, device or token is created, and its loss is explaine
 
 test('commands list the buckets of S3 clients, and never mistake one for a folder', async () => {
   const { run, client, url } = await node()
-  const s3 = new S3Client(await client.s3.createKey({}))
+  const s3 = new S3Client(await client.s3.createKey({ path: '/' }))
   for (const bucket of ['/app', '/logs', '/old']) await s3.send('PUT', bucket)
   await s3.send('PUT', '/app/ann/a', { body: 'abc' })
   await s3.send('PUT', '/app/bob/b', { body: 'defg' })
@@ -339,7 +339,7 @@ test('share, token: links for guests, and tokens for programs', async () => {
 
 test('token: its node invitations are revoked with it', async () => {
   const [{ client, url }, thief] = await Promise.all([node(), startPeer('thief')])
-  const stolen = await client.access.createToken({})
+  const stolen = await client.access.createToken({ role: 'admin' })
   const admin = new ApiClient({ url, token: stolen.secret })
   cleanUp(() => admin.close())
   const { token } = await admin.cluster.invite({})

@@ -346,7 +346,7 @@ test('removing an S3 key aborts its running calls, and their commits are rejecte
 
 describe('a small object whose node has not consulted the quorum', () => {
   async function putWhile(bucket: string, meanwhile: (s3: S3Client) => Promise<unknown>) {
-    const s3 = new S3Client(await owner.s3.createKey({}))
+    const s3 = new S3Client(await owner.s3.createKey({ path: '/' }))
     await s3.send('PUT', bucket)
     beforeCommand(isCommit, () => meanwhile(s3))
     return { s3, answer: await s3.send('PUT', `${bucket}/key`, { body: 'x' }) }
@@ -370,7 +370,7 @@ describe('a small object whose node has not consulted the quorum', () => {
   })
 
   test('is stored without a linearizable read', async () => {
-    const s3 = new S3Client(await owner.s3.createKey({}))
+    const s3 = new S3Client(await owner.s3.createKey({ path: '/' }))
     await s3.send('PUT', '/quick')
     const { calls } = vi.spyOn(MetadataClient.prototype, 'read').mock
     const signals = vi.spyOn(Buckets.prototype, 'put').mock.calls
@@ -431,13 +431,13 @@ describe('history from before a move', () => {
   })
 
   test("is hidden from the S3 key for the bucket's new name", async () => {
-    const root = new S3Client(await owner.s3.createKey({}))
+    const root = new S3Client(await owner.s3.createKey({ path: '/' }))
     await root.send('PUT', '/private')
     await root.send('PUT', '/private?versioning', { body: VERSIONING })
     const first = await root.send('PUT', '/private/secret/key', { body: 'old' })
     await root.send('DELETE', '/private/secret/key')
     await move('s3://private', 's3://given')
-    const limited = new S3Client(await owner.s3.createKey({ path: '/given' }))
+    const limited = new S3Client(await owner.s3.createKey({ path: '/given', showPast: true }))
     const old = `/given/secret/key?versionId=${first.headers.get('x-amz-version-id')}`
     expect((await root.send('GET', old)).text).toBe('old')
     expect((await limited.send('GET', old)).status).toBe(404)
@@ -497,11 +497,11 @@ describe('the state machine', () => {
   })
 
   test('lets only admins reduce the number of copies of locked objects', async () => {
-    const root = new S3Client(await owner.s3.createKey({}))
+    const root = new S3Client(await owner.s3.createKey({ path: '/' }))
     await root.send('PUT', '/vault', { headers: { 'x-amz-bucket-object-lock-enabled': 'true' } })
     await root.send('PUT', '/vault/key', { body: 'locked' })
     const as = async (role: Role) => {
-      const { token } = await owner.access.createToken({ role })
+      const { token } = await owner.access.createToken({ role, paths: ['/'] })
       return { caller: callerWith(token!.id) }
     }
     const [writing, admin] = [await as('writer'), await as('admin')]
@@ -521,7 +521,7 @@ describe('the state machine', () => {
 
   test('keeps in the history what was sealed while a writer emptied the trash', async () => {
     const { own } = await writer()
-    const { token } = await owner.access.createToken({ role: 'writer' })
+    const { token } = await owner.access.createToken({ paths: ['/'] })
     const { height } = (await owner.history.seal({})).block!
     const path = `${own}/in/file`
     await owner.namespace.removePath({ path })

@@ -8,9 +8,16 @@
  *
  * It also covers time. No user can read, in any version or snapshot, file data that was never
  * within their reach while they had access, unless a step opted in. Nor can they bring it back.
- * A restore without a destination reveals data only in a folder that has contained it before.
+ * The same holds for a token or device that is limited to a folder. A restore without a destination
+ * reveals data only in a folder that has contained it before.
+ *
+ * Removing a token, device or user, or resetting a password, revokes exactly the credentials that
+ * depend on it. Nothing revives them: no later step, import of an earlier history, restart or
+ * rebuild.
  */
-import { beforeAll, expect, test } from 'vitest'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { beforeEach, expect, test } from 'vitest'
 import type { PathEntry } from '../../../src/api-protocol/index.js'
 import { accessAt, rankOf, toDpsError } from '../../../src/base/index.js'
 import { ApiClient } from '../../../src/client/index.js'
@@ -18,11 +25,11 @@ import { isInScope } from '../../../src/metadata/index.js'
 import { generator } from '../../metadata/random.js'
 import { collect } from '../../support/files.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
-import { cleanUp } from '../../support/temp.js'
+import { cleanUp, tempDir } from '../../support/temp.js'
 import { type Computer, Drive } from '../../sync/computer.js'
 
 const SEEDS = Array.from({ length: Number(process.env.SEEDS ?? 5) }, (_, at) => at + 1)
-const STEPS = 50
+const STEPS = 60
 /** Few names, so that they are often reused. */
 const FOLDER_NAMES = ['a', 'b', 'c']
 const FILE_NAMES = ['x', 'y']
@@ -34,6 +41,11 @@ interface Holder {
   secret: string
   /** The user who limits this holder. */
   user?: string
+  /** The id of its token, and the holder that created it. */
+  id: string
+  parent?: Holder | undefined
+  /** Set if the holder has a start of its own, and so an entry in the known contents. */
+  hasStart?: boolean
   /** Undefined for a link. */
   client?: ApiClient
   link?: { id: string; entryId: number; isFile: boolean }
@@ -51,7 +63,7 @@ interface Access {
 }
 
 let peer: LocalPeer
-beforeAll(async () => {
+beforeEach(async () => {
   peer = await startPeer('tidying')
 })
 
@@ -67,15 +79,19 @@ class Household {
   readonly #top = this.#drive.path
   readonly #owner = peer.client
   readonly #random: () => number
-  readonly #holders: Holder[] = []
+  #holders: Holder[] = []
+  /** The holders that must never work again. */
+  readonly revoked: Holder[] = []
+  /** The paths of the exported histories, oldest first. */
+  readonly #exports: string[] = []
   readonly #users: string[]
-  readonly #laptops: Computer[] = []
+  readonly #laptops = new Map<Holder, Computer>()
   #entries: Entry[] = []
   #access = new Map<Holder, Access>()
   /** Each file's location and each holder's access to it, as of the last time that it existed. */
   readonly #lastSeen = new Map<number, Entry>()
   readonly #lastAccess = new Map<string, number>()
-  /** The contents that each user may know, as CIDs. */
+  /** The contents that each user, and each holder with a start, may know, as CIDs. */
   readonly #known = new Map<string, Set<string>>()
   /** A device for each user that was paired after their last edit, and so has all their folders. */
   readonly #newest = new Map<string, Holder>()
@@ -127,16 +143,17 @@ class Household {
       this.#holders.push(device)
       const laptop = await this.#drive.computer(name, { remote: folders[n]!.paths[0]! })
       await laptop.connect(peer, device.secret)
-      this.#laptops.push(laptop)
+      this.#laptops.set(device, laptop)
     }
     await this.#observe()
     for (let n = 0; n < 3; n++) await this.#addToken()
     await this.#observe()
+    await this.#export()
   }
 
   async #addDevice(user: string): Promise<Holder> {
-    const { secret } = await this.#owner.devices.addAppDevice({ user })
-    const holder = { name: `device ${this.#holders.length}`, user, secret }
+    const { secret, device } = await this.#owner.devices.addAppDevice({ user })
+    const holder = { name: `device ${device!.id}`, id: device!.id, user, secret }
     this.#newest.set(user, { ...holder, client: this.#clientWith(secret) })
     return this.#newest.get(user)!
   }
@@ -147,6 +164,13 @@ class Household {
     this.log.push(`owner: seal ${height}`)
   }
 
+  async #export(): Promise<void> {
+    await this.#seal()
+    const pages = await collect(this.#owner.history.exportHistory({}))
+    this.#exports.push(join(tempDir(), 'history'))
+    await writeFile(this.#exports.at(-1)!, pages.flatMap(({ lines }) => lines).join(''))
+  }
+
   async #versions() {
     const pages = await collect(this.#owner.versions.listTrash({ all: true }))
     const all = pages.flatMap(({ versions }) => versions)
@@ -155,27 +179,87 @@ class Household {
 
   async #addToken(): Promise<void> {
     const { id: entryId, path, kind } = this.#pick(this.#entries)!
-    const isLink = this.#random() < 0.6
+    const isLink = this.#random() < 0.5
+    const isDevice = !isLink && kind === 'directory' && this.#random() < 0.5
     const creator = this.#pick([undefined, ...this.#holders.filter((each) => each.client)])
     const allowed = (this.#access.get(creator!)?.at(path) ?? 0) === 2 ? creator : undefined
     const request = { paths: [path], share: isLink ? ('view' as const) : ('' as const) }
-    const created = await (allowed?.client ?? this.#owner).access
-      .createToken(request)
-      .catch((error) => {
-        // A read-only folder below the path prevents a link.
-        if (!isLink || allowed === undefined || error.code !== 'PERMISSION_DENIED') throw error
-      })
+    const { access, devices } = allowed?.client ?? this.#owner
+    const created = isDevice
+      ? await devices.addAppDevice({ paths: [path] }).then((app) => ({ ...app, token: app.device }))
+      : await access.createToken(request).catch((error) => {
+          // A read-only folder below the path prevents a link.
+          if (!isLink || allowed === undefined || error.code !== 'PERMISSION_DENIED') throw error
+        })
     if (created === undefined) return
     const { secret, token } = created
-    const name = `${isLink ? 'link' : 'token'} ${this.#holders.length}`
+    const name = `${isLink ? 'link' : isDevice ? 'device' : 'token'} ${token!.id}`
     this.log.push(`${allowed?.name ?? 'owner'}: create ${name} for ${path}`)
     const link = { id: token!.id, entryId, isFile: kind !== 'directory' }
-    const own = isLink ? { link } : { client: this.#clientWith(secret) }
-    this.#holders.push({ name, secret, ...(allowed?.user && { user: allowed.user }), ...own })
+    const own = isLink ? { link } : { client: this.#clientWith(secret), hasStart: true }
+    if (!isLink) this.#known.set(name, new Set())
+    const origin = { id: token!.id, parent: allowed, ...(allowed?.user && { user: allowed.user }) }
+    this.#holders.push({ name, secret, ...origin, ...own })
+  }
+
+  /** Removes a credential or a user, or resets a password, and records what that must revoke. */
+  async #revoke(): Promise<void> {
+    const { access } = this.#owner
+    const name = this.#pick(this.#users)!
+    const choice = this.#random()
+    const all = new Set([...this.#holders, ...this.#newest.values()])
+    let ended = [...all].filter(({ user }) => user === name)
+    if (choice < 0.4) {
+      const removed = this.#pick([...all])!
+      const descends = (each?: Holder): boolean =>
+        each !== undefined && (each === removed || descends(each.parent))
+      ended = [...all].filter(descends)
+      this.log.push(`owner: remove ${removed.name}`)
+      await access.removeToken({ id: removed.id })
+    } else if (choice < 0.8) {
+      const keepTokens = this.#random() < 0.3
+      if (keepTokens) ended = []
+      this.log.push(`owner: reset ${name} ${JSON.stringify({ keepTokens })}`)
+      const { revoked } = await access.setUser({ name, newPassword: true, keepTokens })
+      const ids = (list: { id: string }[]) => list.map(({ id }) => id)
+      expect(ids(revoked)).toEqual(expect.arrayContaining(ids(ended)))
+    } else {
+      this.log.push(`owner: remove ${name}, and add another user with that name`)
+      await access.removeUser({ name })
+      await access.setUser({ name, isNew: true, paths: [this.#folder()] })
+      this.#known.set(name, new Set())
+    }
+    this.revoked.push(...ended)
+    this.#holders = this.#holders.filter((each) => !ended.includes(each))
+    for (const holder of ended) {
+      this.#access.delete(holder)
+      this.#laptops.delete(holder)
+      if (this.#newest.get(holder.user!) !== holder) continue
+      this.#holders.push(await this.#addDevice(holder.user!))
+    }
+  }
+
+  /** Checks that a node accepts none of these holders, whatever they would have access to. */
+  async #checkRefused({ node }: LocalPeer, holders: readonly Holder[]): Promise<void> {
+    for (const { name, secret, link } of holders) {
+      const url = `${node.api.url}/v1/${link ? `shared/${secret}/` : `files${this.#top}`}`
+      const headers = link ? {} : { authorization: `Bearer ${secret}` }
+      expect((await fetch(url, { method: 'HEAD', headers })).status, name).toBe(401)
+    }
+  }
+
+  /** Restarts the drive, and rebuilds it elsewhere from a history that precedes all revocations. */
+  async recover(): Promise<void> {
+    await peer.node.stop()
+    await this.#checkRefused(await startPeer('tidying', {}, peer.dataDir), this.revoked)
+    const rebuilt = await startPeer('rebuilt')
+    await rebuilt.client.history.rebuild({ path: this.#exports[0]! })
+    await this.#checkRefused(rebuilt, this.revoked)
   }
 
   /** Takes one random step, and checks the property. */
   async step(): Promise<void> {
+    if (this.#random() < 0.03) await this.#export()
     if (this.#random() < 0.1) await this.#seal()
     const actor = this.#random() < 0.3 ? this.#pick(this.#holders) : undefined
     const client = actor?.client ?? this.#owner
@@ -201,7 +285,14 @@ class Household {
     let usesPast = false
     let isDefaultRestore = false
     const choice = this.#random()
-    if (source === undefined || choice < 0.15) {
+    const isRare = this.#random() < 0.15
+    if (isRare && choice < 0.7) await this.#revoke()
+    else if (isRare) {
+      const path = this.#pick(this.#exports)!
+      await run(`import history ${this.#exports.indexOf(path)}`, () =>
+        this.#owner.history.importHistory({ path, target: '/' }),
+      )
+    } else if (source === undefined || choice < 0.15) {
       const isEdit = source?.kind === 'file' && this.#random() < 0.5
       const path = isEdit ? source.path : `${anywhere()}/${nameFor('file')}`
       await run(`put ${path}`, async () => {
@@ -242,27 +333,33 @@ class Household {
       )
     } else if (choice < 0.86 && this.#holders.length < 9) await this.#addToken()
     else edited = await this.#editPerson(run)
-    const known = new Set(usesPast ? this.#known.get(actor?.user ?? '') : [])
+    const known = new Set(usesPast && actor ? this.#knownTo(actor) : [])
     const oldEntries = this.#entries
     const oldKnown = structuredClone(this.#known)
     const oldPlaces = new Map(this.#places)
     await this.#check({ edited, isRename })
     for (const { cid, path, above } of isDefaultRestore ? this.#entries : []) {
-      if (![...oldKnown].some(([user, cids]) => !cids.has(cid) && this.#known.get(user)!.has(cid)))
-        continue
+      const isNewTo = (user: string) =>
+        !oldKnown.get(user)!.has(cid) && this.#known.get(user)!.has(cid)
+      if (!this.#users.some(isNewTo)) continue
       const folder = above.findLast((id) => oldEntries.some((old) => old.id === id)) ?? 0
       const isOriginal = oldPlaces.get(cid)!.some((place) => place.above.includes(folder))
       expect(isOriginal, `the restore has revealed ${path} in another folder`).toBe(true)
     }
-    if (usesPast && actor?.client && actor.user) {
+    if (usesPast && actor?.client) {
       const isBack = ({ cid }: Entry) => !oldEntries.some((old) => old.cid === cid)
       for (const { cid, path } of this.#entries.filter((each) => each.cid && isBack(each)))
         expect(known.has(cid), `${actor.name} has brought back ${path}`).toBe(true)
     }
     await this.#checkPast()
+    await this.#checkRefused(peer, this.revoked)
   }
 
-  /** Tries to read every version and every file of a snapshot that a user must not know. */
+  #knownTo({ name, user, hasStart }: Holder): Set<string> {
+    return this.#known.get(hasStart ? name : user!)!
+  }
+
+  /** Tries to read every version and every file of a snapshot that a holder must not know. */
   async #checkPast(): Promise<void> {
     const past = [
       ...(await this.#versions()).flatMap(({ cid, path, formerPath, number }) =>
@@ -272,11 +369,12 @@ class Household {
         entries.map(({ cid, path }) => ({ cid, url: `${path}?at=${height}` })),
       ),
     ]
-    const any = this.#pick(this.#holders.filter(({ user, client }) => user && client))!
-    for (const { name, user, secret, client } of new Set([...this.#newest.values(), any])) {
+    const any = this.#pick(this.#holders.filter(({ client }) => client))
+    for (const holder of new Set([...this.#newest.values(), ...(any ? [any] : [])])) {
+      const { name, secret, client } = holder
       const { paths } = await client!.access.whoAmI({})
       if (paths.length === 0) continue
-      const isForbidden = ({ cid }: { cid: string }) => cid && !this.#known.get(user!)!.has(cid)
+      const isForbidden = ({ cid }: { cid: string }) => cid && !this.#knownTo(holder).has(cid)
       const listed = await collect(client!.versions.listTrash({ all: true }))
       const leaked = listed.flatMap(({ versions }) => versions).filter(isForbidden)
       expect(leaked, `the trash of ${name}`).toEqual([])
@@ -331,7 +429,7 @@ class Household {
   /** Syncs the laptops, and returns the contents of their files. */
   async #syncedFiles(): Promise<unknown[][]> {
     const contents = []
-    for (const laptop of this.#laptops) {
+    for (const laptop of this.#laptops.values()) {
       await laptop.sync().catch((error) => expect(toDpsError(error).code).toMatch(REFUSALS))
       contents.push(Object.values(laptop.tree()).filter(Boolean).sort())
     }
@@ -416,6 +514,7 @@ class Household {
       for (const [n, { id }] of files.entries())
         this.#lastAccess.set(`${holder.name} ${id}`, ranks[n]!)
       const at = (path: string) => rankOf(accessAt(folders, path))
+      for (const { cid, path } of files) if (at(path) > 0) this.#known.get(holder.name)?.add(cid)
       return [holder, { at, files: new Map(files.map(({ id }, n) => [id, ranks[n]!])) }]
     }
     this.#access = new Map(await Promise.all(this.#holders.map(accessOf)))
@@ -448,4 +547,6 @@ test.each(SEEDS)('tidying up never widens access, with seed %i', async (seed) =>
   expect(household.log.filter((line) => line.endsWith('done')).length).toBeGreaterThan(STEPS / 4)
   expect(household.forbiddenReads).toBeGreaterThan(0)
   expect(household.readWith.size).toBeGreaterThan(0)
+  expect(household.revoked.length).toBeGreaterThan(0)
+  await household.recover()
 })

@@ -39,6 +39,3 @@ export const revokeSession = (id: string) => call('AccessService/EndLogin', { id
 export const removePasskey = (id: Uint8Array) => call('AccessService/RemovePasskey', { id })
 /** Revokes a token. Guest links and devices are revoked the same way. */
 export const removeToken = (id: string) => call('AccessService/RemoveToken', { id })
-/** Revokes all of a user's tokens and guest links. */
-export const revokeTokensOf = (name: string) =>
-  call('AccessService/SetUser', { name, endTokens: true })

@@ -52,7 +52,9 @@ function DeviceAccount() {
       </p>
       <section aria-label="Permissions">
         <h2>Permissions</h2>
-        <p>{rightsOf({ share: '', role, paths: [...paths], isBroken: false })}</p>
+        <p>
+          {rightsOf({ share: '', role, paths: [...paths], isBroken: false, forMetrics: false })}
+        </p>
         <p className="muted">
           To manage passwords, people or the drive itself, log in on one of the drive’s machines.
         </p>
@@ -286,7 +288,9 @@ function rightsOf({
   role,
   paths,
   isBroken,
-}: Pick<Token, 'share' | 'role' | 'paths' | 'isBroken'>): string {
+  forMetrics,
+}: Pick<Token, 'share' | 'role' | 'paths' | 'isBroken' | 'forMetrics'>): string {
+  if (forMetrics) return 'Reads only the metrics'
   if (isBroken) return 'This link doesn’t work; see Links'
   if (share !== '') return share === 'drop' ? 'Guests can upload' : 'Guests can view'
   if (paths.length === 0) return 'No access'

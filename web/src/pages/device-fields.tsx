@@ -5,6 +5,9 @@ import { useStore } from '../state/store'
 import { useQuery } from '../state/use-query'
 import { foldersIn } from '../ui/folder-list'
 
+/** The choice of an admin's own device. It is not a valid user name. */
+const ME = '/'
+
 /** Renders the fields for a new device's name, owner and permissions. */
 export function DeviceFields({ name = '' }: { name?: string }) {
   const own = useStore(person)
@@ -26,8 +29,11 @@ export function DeviceFields({ name = '' }: { name?: string }) {
       {others.length > 0 && (
         <label>
           <span className="caption">Belongs to</span>
-          <select name="user" defaultValue="">
-            <option value="">Me</option>
+          <select name="user" defaultValue="" required>
+            <option value="" disabled>
+              Choose a person
+            </option>
+            <option value={ME}>Me (can access everyone’s folders)</option>
             {others.map((user) => (
               <option key={user.name} value={user.name}>
                 {displayNameOf(user)}
@@ -39,6 +45,10 @@ export function DeviceFields({ name = '' }: { name?: string }) {
       <label>
         <span className="caption">Limit to these folders (comma-separated)</span>
         <input name="folders" placeholder="All folders the user can access" />
+      </label>
+      <label className="choice">
+        <input type="checkbox" name="showPast" />
+        If limited, also show earlier versions and deleted files
       </label>
       {own.role !== 'reader' && (
         <label className="choice">
@@ -54,6 +64,13 @@ export function DeviceFields({ name = '' }: { name?: string }) {
 export function readDeviceFields(form: HTMLFormElement) {
   const fields = new FormData(form)
   const text = (name: string) => `${fields.get(name) ?? ''}`.trim()
-  const paths = text('folders') === '' ? [] : foldersIn(text('folders'))
-  return { name: text('name'), user: text('user'), readOnly: fields.has('readOnly'), paths }
+  const isOwn = text('user') === ME
+  const allFolders = isOwn ? ['/'] : []
+  return {
+    name: text('name'),
+    user: isOwn ? '' : text('user'),
+    paths: text('folders') === '' ? allFolders : foldersIn(text('folders')),
+    readOnly: fields.has('readOnly'),
+    showPast: fields.has('showPast'),
+  }
 }

@@ -6,6 +6,7 @@ import { listQuotas, type Quota } from '../api/quotas'
 import { useAccessEdit } from '../people/access-edit'
 import { Invitation, type NewLogin } from '../people/invitation'
 import { NameFields, type Names, NO_NAMES } from '../people/name-fields'
+import { PasswordReset } from '../people/password-reset'
 import { NewPastChoice, PastChoice } from '../people/past-choice'
 import { ROLE_NAMES } from '../people/terms'
 import { type AccessEdit, changeOfHeld, invitePerson, keptFoldersOf } from '../state/access'
@@ -145,7 +146,7 @@ interface RowProps {
 }
 
 function Row({ user, children, onEdit, onLogin, onChanged }: RowProps) {
-  const { name, displayName, role } = user
+  const { name, role } = user
   const who = displayNameOf(user)
   const [isRemoving, setRemoving] = useState(false)
   // Admins can't demote or remove themselves, because that could leave the drive without an admin.
@@ -191,18 +192,7 @@ function Row({ user, children, onEdit, onLogin, onChanged }: RowProps) {
       </td>
       <td>{children}</td>
       <td className="num">
-        <button
-          type="button"
-          className="btn tiny line"
-          onClick={() =>
-            setUser({ name, newPassword: true }).then(
-              (answer) => onLogin({ ...answer, name, displayName }),
-              report,
-            )
-          }
-        >
-          New password
-        </button>
+        <PasswordReset user={user} onLogin={onLogin} />
         <button
           type="button"
           className="btn icon tiny"
