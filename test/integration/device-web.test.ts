@@ -1,7 +1,8 @@
 // @module-tag full
 /** The loopback listener of a device, which serves the web app and WebDAV, in real processes. */
+
 import { execFile, spawnSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
+import { createHmac, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
@@ -119,6 +120,10 @@ test("a device's listener gives nothing without its own login, and never more th
   const { origin: _, ...session } = browser.headers
   const cookie = { origin, headers: session }
   expect(await statusOf(browser, 'GET /v1/files/docs/a', { 'dps-page-key': '' })).toBe(401)
+  const hmac = createHmac('sha256', `${session['dps-page-key']}`)
+  const signature = hmac.update('["/v1/files/docs/",["zip",""]]').digest('hex')
+  const signed = `GET /v1/files/docs/?zip&page-signature=${signature}`
+  expect(await statusOf(browser, signed, { 'dps-page-key': '' })).toBe(200)
   for (const [client, line] of [
     [cookie, 'GET /v1/files/docs/a'],
     [dav, 'GET /dav/docs/a'],
