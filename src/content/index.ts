@@ -42,6 +42,12 @@ export { type ComposeStore, composeFile, type FilePart } from './compose.js'
 export { ComposedTreeBuilder } from './composed-tree.js'
 export { concatenate, isLeaf, type WholeFile } from './concatenate.js'
 export { cutPieces, cutterFor } from './cutter.js'
+export {
+  digestRangeOf,
+  discoveryKey,
+  findByDiscoveryKey,
+  hasDiscoveryKey,
+} from './discovery-key.js'
 export { encodeParity, rebuildShards } from './erasure/coder.js'
 export { DATA_SHARDS_MAX, PARITY_SHARDS_MAX } from './erasure/matrix.js'
 export {

@@ -11,6 +11,7 @@ import {
   type Digest,
   digestKey,
   type FileChunk,
+  findByDiscoveryKey,
   localPath,
   sha256,
 } from '../content/index.js'
@@ -98,6 +99,11 @@ export class FileBlocks {
       const block = this.#blocks.get(digestKey(digest))
       return block instanceof Uint8Array ? { sizeBytes: block.length } : block?.[0]
     })
+  }
+
+  /** Returns the digest of the known block that has this discovery key, if there is one. */
+  async find(key: Uint8Array): Promise<Digest | undefined> {
+    return findByDiscoveryKey(this.#blocks.keys(), key)
   }
 
   /** Returns whether each digest belongs to a known block. It doesn't read any files. */

@@ -120,9 +120,10 @@ export class TemporaryPeer {
     this.#blocks = blocks
     this.#dht = new DhtClient(host, log)
     this.#resolver = new NameResolver({ host, discovery: this.#dht, log })
-    this.#client = new ChunkClient({ streams: withoutOldPeers(host), log })
+    this.#client = new ChunkClient({ peerId: host.peerId, streams: withoutOldPeers(host), log })
     this.#server = new ChunkServer(
       {
+        peerId: host.peerId,
         streams: host,
         store: {
           has: (all) => blocks.has(all),
@@ -137,6 +138,7 @@ export class TemporaryPeer {
         // Anyone may read any block, because each one was either published deliberately or fetched
         // from a public peer.
         readable: (_, digests) => blocks.has(digests),
+        findPublic: (key) => blocks.find(key),
         fetchFrom: refuse,
         offers: this.#offers,
         referrals: new Referrals((peer, asker) => host.addrsFor(peer, asker)),
@@ -267,7 +269,8 @@ export class TemporaryPeer {
   ): TemporaryReader {
     const { host } = this
     const [client, hashes, reputation] = [this.#client, this.#hashes, new Reputation()]
-    const search = { host, discovery: this.#dht, client, reputation }
+    const needsNoProof = (id: string) => [publisher, ...holders].some((peer) => peer?.peerId === id)
+    const search = { host, discovery: this.#dht, client, reputation, needsNoProof }
     const dial = (peer: PeerAddress) => this.#dial(peer)
     async function* findProviders(cid: CID, options: AbortOptions): AsyncGenerator<FoundProvider> {
       if (publisher !== undefined && cid.equals(root)) {

@@ -9,7 +9,7 @@ import {
   raceSignal,
   toDpsError,
 } from '../base/index.js'
-import { type Digest, digestOf } from '../content/index.js'
+import { type Digest, digestOf, discoveryKey } from '../content/index.js'
 import {
   CallClient,
   type PeerCallOptions,
@@ -19,12 +19,14 @@ import {
 import type { Log, Metrics, RequestIds, UserDelays } from '../observability/index.js'
 import type { NewChunk } from '../store/index.js'
 import {
+  decodeFindReply,
   decodeHasReply,
   decodeReplicateReply,
   decodeRetrieveManyReply,
   decodeRetrieveReply,
   decodeStoreReply,
   decodeSyncReply,
+  encodeFindRequest,
   encodeHasRequest,
   encodeReplicateRequest,
   encodeRetrieveManyRequest,
@@ -35,6 +37,7 @@ import {
   type Replicated,
   type Sharing,
 } from './codec.js'
+import { isProof, proofOf } from './proofs.js'
 import {
   CHUNK_BODY_BYTES_MAX,
   EXCHANGE_PROTOCOL,
@@ -45,6 +48,8 @@ import { type BatchedBlock, RetrieveBatches } from './retrieve-batches.js'
 import { type StoreOptions, StoreQueue, type Unsynced } from './store-queue.js'
 
 export interface ChunkClientComponents {
+  /** This peer's own id. */
+  peerId: string
   streams: StreamOpener
   log: Log
   metrics?: Metrics
@@ -72,9 +77,13 @@ const GUESSED_BYTES_MIN = 1024
 /**
  * Sends individual chunk requests to individual peers. Errors come from the peer (see
  * `ChunkServer`) or from `CallClient`. Use `FetchSession` to fetch from several peers in parallel.
+ *
+ * Every request except {@link find} reveals digests, with which the peer can fetch the blocks. Send
+ * them only to members, to peers that a person has named, and to peers that `find` has confirmed.
  */
 export class ChunkClient implements Part {
   readonly serviceId = 'exchange-client'
+  readonly #peerId: string
   readonly #calls: CallClient
   /** The queue of chunks being sent to each peer for storage, keyed by peer id. */
   readonly #storing = new Map<string, StoreQueue>()
@@ -86,7 +95,8 @@ export class ChunkClient implements Part {
   readonly #batches = new RetrieveBatches((...request) => this.#retrieveMany(...request))
   readonly #userDelays: ChunkClientComponents['userDelays']
 
-  constructor({ streams, log, metrics, userDelays }: ChunkClientComponents) {
+  constructor({ peerId, streams, log, metrics, userDelays }: ChunkClientComponents) {
+    this.#peerId = peerId
     this.#userDelays = userDelays
     this.#calls = new CallClient(
       {
@@ -106,6 +116,32 @@ export class ChunkClient implements Part {
   /** Stops the underlying RPC client, which fails all pending requests. */
   async stop(): Promise<void> {
     await this.#calls.stop()
+  }
+
+  /**
+   * Asks a peer for a block by its discovery key, and resolves once the peer has proven that it knows
+   * the CID. A peer that doesn't know it learns nothing with which it could fetch the block.
+   *
+   * @param options.sizeMaxBytes the size up to which the peer sends the block too. Defaults to 0
+   * @returns the unverified bytes of the block, if the peer has sent them
+   * @throws NOT_FOUND if the peer doesn't serve the block, `PeerViolationError` if its proof is wrong
+   */
+  async find(
+    peer: string,
+    cid: CID,
+    { sizeMaxBytes = 0, ...options }: ExchangeOptions & { sizeMaxBytes?: number } = {},
+  ): Promise<Uint8ArrayList | undefined> {
+    const digest = digestOf(cid)
+    const peers = { caller: this.#peerId, provider: peer }
+    const proof = proofOf(digest, 'request', peers)
+    const request = {
+      payload: encodeFindRequest({ key: discoveryKey(digest), proof, sizeMaxBytes }),
+    }
+    const call = { ...options, replyBodyBytesMax: sizeMaxBytes }
+    const { payload, body } = await this.#calls.call(peer, METHOD.find, request, call)
+    if (!isProof(decodeFindReply(payload), digest, 'reply', peers))
+      throw new PeerViolationError(peer, 'it could not prove that it knows the CID')
+    return body.byteLength > 0 ? body : undefined
   }
 
   /** Checks which of the CIDs the peer has. Returns one boolean per CID, in the same order. */

@@ -24,6 +24,8 @@ import {
   kindOf,
 } from '../content/index.js'
 import {
+  FindReply,
+  FindRequest,
   HasReply,
   HasRequest,
   ReplicateReply,
@@ -58,6 +60,38 @@ export interface PeerAddress {
   peerId: string
   /** The peer's multiaddrs. May be empty if the receiver already knows the peer. */
   addrs: string[]
+}
+
+/** A question about a block that doesn't reveal its digest. */
+export interface FindQuestion {
+  /** The block's discovery key. */
+  key: Uint8Array
+  proof: Uint8Array
+  /** The block is sent with the response if it is no larger than this. */
+  sizeMaxBytes: number
+}
+
+/** Encodes a `find` request. */
+export function encodeFindRequest({ key, proof, sizeMaxBytes }: FindQuestion): Uint8Array {
+  return FindRequest.encode({ key: wireBytes(key), proof: wireBytes(proof), sizeMaxBytes })
+}
+
+/** Decodes a `find` request. Its proof is not verified here. */
+export function decodeFindRequest(bytes: Uint8Array): FindQuestion {
+  const { key, proof, sizeMaxBytes } = decodeMessage('find request', () =>
+    FindRequest.decode(bytes),
+  )
+  return { key: digestFrom('find request', key), proof: new Uint8Array(proof), sizeMaxBytes }
+}
+
+/** Encodes the response to a `find` request. The block, if any, is sent in the frame body. */
+export function encodeFindReply(proof: Uint8Array): Uint8Array {
+  return FindReply.encode({ proof: wireBytes(proof) })
+}
+
+/** Decodes the response to a `find` request into the provider's unverified proof. */
+export function decodeFindReply(bytes: Uint8Array): Uint8Array {
+  return decodeMessage('find reply', () => FindReply.decode(bytes)).proof
 }
 
 /** Encodes a `has` request, which asks a peer which of the given chunks it has. */

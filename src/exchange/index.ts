@@ -3,14 +3,15 @@
  *
  * Goals: the receiver verifies every chunk against its CID; a server gives all peers an equal share
  * of its bandwidth; a fetch succeeds if any peer can serve it. Slow requests are hedged to a second
- * peer, and peers that send corrupt data are avoided.
+ * peer, and peers that send corrupt data are avoided; a peer that only claims to be a provider learns
+ * no digest.
  *
  * Non-goals: finding peers (see network), and deciding which peer stores what (see placement).
  *
  * @example
  * const session = new FetchSession(
  *   { client, hashes, reputation },
- *   { root, findProviders: (cid, o) => discovery.findProviders(cid, o) },
+ *   { root, findProviders: (cid, o) => providersOf(cid, search, o) },
  * )
  * const bytes = await session.fetch({ cid, sizeBytes }, slab.buffer, { signal })
  */
@@ -22,6 +23,7 @@ export {
   PEER_TRANSACTION_PURPOSE,
   PeerLeases,
 } from './peer-leases.js'
+export { GIVEN_BYTES_MAX } from './protocol.js'
 export { Referrals } from './referrals.js'
 export { type PeerRecord, Reputation } from './reputation.js'
 export { ChunkServer } from './server.js'

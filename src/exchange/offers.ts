@@ -8,7 +8,7 @@
  */
 import { LRUCache } from 'lru-cache'
 import { type AbortOptions, copyOf } from '../base/index.js'
-import { type Digest, digestKey } from '../content/index.js'
+import { type Digest, digestKey, findByDiscoveryKey } from '../content/index.js'
 
 /**
  * Maximum number of blocks that one fetch offers at a time, which covers at least 16 GiB of a large
@@ -72,6 +72,15 @@ export class Offers {
   /** Checks whether any fetch is offering the block. */
   has(digest: Digest): boolean {
     return this.#find(digest) !== undefined
+  }
+
+  /** Returns the digest of the offered block that has this discovery key, if there is one. */
+  find(key: Uint8Array): Digest | undefined {
+    for (const blocks of this.#open) {
+      const digest = findByDiscoveryKey(blocks.keys(), key)
+      if (digest !== undefined) return digest
+    }
+    return undefined
   }
 
   /**

@@ -1,7 +1,7 @@
 /** The server side of the chunk exchange protocol. */
 import { randomUUID } from 'node:crypto'
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, copyBytes, DpsError, type Part } from '../base/index.js'
+import { type AbortOptions, copyBytes, DpsError, type Part, toDpsError } from '../base/index.js'
 import { compareDigests, type Digest, type HashPool, SlabPool } from '../content/index.js'
 import { type Call, CallServer, type Reply, type StreamOpener } from '../network/index.js'
 import {
@@ -13,11 +13,13 @@ import {
 } from '../observability/index.js'
 import type { ChunkStore } from '../store/index.js'
 import {
+  decodeFindRequest,
   decodeHasRequest,
   decodeReplicateRequest,
   decodeRetrieveManyRequest,
   decodeRetrieveRequest,
   decodeStoreRequest,
+  encodeFindReply,
   encodeHasReply,
   encodeReplicateReply,
   encodeRetrieveManyReply,
@@ -30,11 +32,14 @@ import {
 import { FairScheduler } from './fair.js'
 import type { Offers } from './offers.js'
 import type { PeerLeases } from './peer-leases.js'
+import { isProof, proofOf } from './proofs.js'
 import { CHUNK_BODY_BYTES_MAX, EXCHANGE_PROTOCOL, METHOD } from './protocol.js'
 import type { Referrals } from './referrals.js'
 import { type BlockReader, readSmallBlocks } from './small-blocks.js'
 
 export interface ChunkServerComponents {
+  /** This peer's own id. */
+  peerId: string
   streams: StreamOpener
   store: Pick<ChunkStore, 'has' | 'put' | 'barrier'> & BlockReader
   leases: Pick<PeerLeases, 'leaseOf' | 'release'> & Partial<Pick<PeerLeases, 'isMember'>>
@@ -46,6 +51,8 @@ export interface ChunkServerComponents {
    * as missing. The check must take the same time whether or not a chunk is stored on this node.
    */
   readable(peer: string, digests: readonly Digest[], options: AbortOptions): Promise<boolean[]>
+  /** Returns the digest of the public block that has this discovery key, if there is one. */
+  findPublic(key: Uint8Array, options: AbortOptions): Promise<Digest | undefined>
   /**
    * Checks which of the chunks peers outside the cluster may read.
    * @default all that the asking peer may read
@@ -113,6 +120,8 @@ const SMALL_TRANSACTION_BYTES = 5 * 2 ** 20
  * allowed to read, but only allowed peers can call `store` and `sync`. Any peer may call
  * `replicate` with an order that an allowed peer has signed.
  *
+ * - `find` looks a public block up by its discovery key. A caller that can't prove that it knows the
+ *   digest gets the same NOT_FOUND as for a missing block.
  * - `retrieve` fails with NOT_FOUND, or with DATA_LOSS if the local copy of the chunk is corrupt. A
  *   caller that will share the chunk may be referred to an earlier fetcher, and a caller that was
  *   referred to this node waits until the chunk has arrived.
@@ -156,6 +165,7 @@ export class ChunkServer implements Part {
         // Runs before the server reads the request body.
         admit: ({ peer, method, bodyBytes }) => this.#admit(peer, method, bodyBytes),
         handlers: {
+          [METHOD.find]: (call) => this.#find(call),
           [METHOD.has]: (call) => this.#has(call),
           [METHOD.retrieve]: (call) => this.#retrieve(call),
           [METHOD.retrieveMany]: (call) => this.#retrieveMany(call),
@@ -212,6 +222,25 @@ export class ChunkServer implements Part {
       `peer ${peer} is not allowed to ${method} chunks on this node`,
       { hint: 'add the peer id to exchange.allow on the other node' },
     )
+  }
+
+  async #find({ peer, payload, signal }: Call): Promise<Reply> {
+    const { peerId, offers, findPublic } = this.#components
+    const { key, proof, sizeMaxBytes } = decodeFindRequest(payload)
+    const peers = { caller: peer, provider: peerId }
+    const digest = offers?.find(key) ?? (await findPublic(key, { signal }))
+    const isProven = digest !== undefined && isProof(proof, digest, 'request', peers)
+    if (!isProven || !(await this.#present(peer, [digest], { signal }))[0])
+      throw new DpsError('NOT_FOUND', 'this node does not have the chunk')
+    const reply = { payload: encodeFindReply(proofOf(digest, 'reply', peers)) }
+    if (sizeMaxBytes === 0) return reply
+    try {
+      return { ...(await this.#send(peer, digest, sizeMaxBytes, signal)), ...reply }
+    } catch (error) {
+      // The block is larger than the caller wants with this response.
+      if (toDpsError(error).code === 'RESOURCE_EXHAUSTED') return reply
+      throw error
+    }
   }
 
   async #has({ peer, payload, signal }: Call): Promise<Reply> {

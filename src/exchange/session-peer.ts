@@ -69,6 +69,11 @@ export class SessionPeer {
    * complete provider is available.
    */
   isPartial = false
+  /**
+   * True if the peer may be sent any digest below the root, because a person or the cluster named it,
+   * or because it has proven that it knows the root.
+   */
+  knowsRoot = false
   /** True once the peer has sent a verified block or a referral to a helper. */
   hasServed = false
   /** True while the session can't get its chunks from any other peer. */

@@ -11,6 +11,11 @@ import { SessionPeer } from './session-peer.js'
 export interface FoundProvider extends PeerAddress {
   /** The unverified bytes of the root block, if the peer included them in its response. */
   root?: Uint8ArrayList
+  /**
+   * Why the peer is believed to know the CID that was searched for: it only claims so, or it has
+   * proven it. Absent for a member and for a peer that a person has named, which need no proof.
+   */
+  evidence?: 'claim' | 'proof'
 }
 
 /**
@@ -27,6 +32,8 @@ export interface SessionProvidersComponents {
   /** Called before `onChange` if a provider included the root block in its response. */
   onRoot(peer: SessionPeer, root: Uint8ArrayList): void
 }
+
+type Candidate = FoundProvider & Pick<SessionPeer, 'knowsRoot'>
 
 // Using more peers at once does not speed up a fetch. Additional providers are kept in reserve
 // until one is dropped.
@@ -47,7 +54,7 @@ export class SessionProviders {
   readonly #root: CID
   readonly #signal: AbortSignal
   readonly #peers = new Map<string, SessionPeer>()
-  readonly #reserve: FoundProvider[] = []
+  readonly #reserve: Candidate[] = []
   #pausedSearches: (() => void)[] = []
   #searching = false
   #lookups = 0
@@ -113,7 +120,7 @@ export class SessionProviders {
   }
 
   /**
-   * Adds the given connected peers to the session and returns them, skipping untrusted peers. The
+   * Adds the given connected members to the session and returns them, skipping untrusted peers. The
    * limit on the number of providers does not apply.
    */
   addConnected(peerIds: readonly string[]): SessionPeer[] {
@@ -121,6 +128,7 @@ export class SessionProviders {
       this.known.add(peerId)
       if (!this.#components.reputation.trusted(peerId)) return []
       const peer = this.#peers.get(peerId) ?? new SessionPeer(peerId, [])
+      peer.knowsRoot = true
       this.#peers.set(peerId, peer)
       return peer
     })
@@ -196,7 +204,10 @@ export class SessionProviders {
     let first = true
     try {
       for await (const provider of this.#components.findProviders(cid, { signal })) {
-        this.#join(provider)
+        const { evidence } = provider
+        // A peer that has one block may have got it from another file.
+        const knowsRoot = evidence === undefined || (evidence === 'proof' && cid.equals(this.#root))
+        this.#join({ ...provider, knowsRoot })
         if (!first) continue
         first = false
         // Pause the search here, because most small files are complete before a second provider
@@ -210,9 +221,11 @@ export class SessionProviders {
     }
   }
 
-  #join(provider: FoundProvider): void {
-    const { peerId } = provider
-    if (this.#signal.aborted || this.#peers.has(peerId)) return
+  #join(provider: Candidate): void {
+    const { peerId, knowsRoot } = provider
+    const joined = this.#peers.get(peerId)
+    if (joined !== undefined) joined.knowsRoot ||= knowsRoot
+    if (this.#signal.aborted || joined !== undefined) return
     this.known.add(peerId)
     if (!this.#components.reputation.trusted(peerId)) return
     if (this.usable >= PEERS_MAX) {
@@ -220,6 +233,7 @@ export class SessionProviders {
       return
     }
     const peer = new SessionPeer(peerId, provider.addrs)
+    peer.knowsRoot = knowsRoot
     this.#peers.set(peerId, peer)
     if (provider.root !== undefined) this.#components.onRoot(peer, provider.root)
     this.#components.onChange()

@@ -16,6 +16,8 @@
  * - An unsettled job is queued, has requests in flight, or is being verified.
  * - At most one request at a time writes directly to a job's buffer, and none does after the job
  *   has settled.
+ * - A digest is sent only to a peer that is entitled to it (see `SessionProofs`), or to a helper that
+ *   has itself requested that digest from a provider.
  * - Only verified bytes are returned to the caller or offered to other peers.
  */
 import { setMaxListeners } from 'node:events'
@@ -32,10 +34,11 @@ import { copyInto } from './server.js'
 import { SessionHelpers } from './session-helpers.js'
 import { type Attempt, type ChunkRef, Job, type Received } from './session-job.js'
 import { type SessionPeer, SIZE_GUESS_BYTES, SIZE_MAX_BYTES } from './session-peer.js'
+import { SessionProofs } from './session-proofs.js'
 import { type FindProviders, SessionProviders } from './session-providers.js'
 
 export interface FetchSessionComponents {
-  client: Pick<ChunkClient, 'retrieve' | 'retrieveInto' | 'receivedBytes'>
+  client: Pick<ChunkClient, 'find' | 'retrieve' | 'retrieveInto' | 'receivedBytes'>
   hashes: Pick<HashPool, 'digest'>
   reputation: Reputation
   /**
@@ -188,6 +191,7 @@ export class FetchSession {
   readonly #log: Log
   readonly #providers: SessionProviders
   readonly #helpers: SessionHelpers
+  readonly #proofs: SessionProofs
   readonly #closing = new AbortController()
   /** The jobs of all chunks that are still missing, in request order. */
   readonly #jobs = new Set<Job>()
@@ -230,6 +234,8 @@ export class FetchSession {
       ...idFieldsOf(init),
     })
     this.#helpers = new SessionHelpers((peerId) => components.strangers!.isConnected(peerId))
+    const scope = { root: init.root, signal: this.#closing.signal }
+    this.#proofs = new SessionProofs(components.client, scope)
     this.#providers = new SessionProviders(
       {
         reputation: components.reputation,
@@ -237,7 +243,7 @@ export class FetchSession {
         onChange: () => this.#pump(),
         onRoot: (peer, root) => this.#onRoot(peer, root),
       },
-      { root: init.root, signal: this.#closing.signal },
+      scope,
     )
   }
 
@@ -473,6 +479,10 @@ export class FetchSession {
     const { requestTimeoutMs: timeoutMs } = this.#init
     const { requestId, traceId } = job.ids
     const options = { signal: controller.signal, timeoutMs, requestId, traceId }
+    if (!peer.knowsRoot && !isReferred) {
+      const block = await this.#proofs.require(job, peer, options)
+      if (block !== undefined) return block
+    }
     if (!direct) {
       const expectedBytes = job.countedBytes
       return client.retrieve(peerId, job.cid, job.sizeMaxBytes, { ...options, expectedBytes })

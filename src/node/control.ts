@@ -93,7 +93,7 @@ export interface ControlComponents {
   relays: Pick<DriveRelays, 'list'>
   webAddress: Pick<DriveWeb, 'status'>
   discovery: Discovery | undefined
-  swarm: Pick<SwarmNetwork, 'noteTicket'> | undefined
+  swarm: Pick<SwarmNetwork, 'noteTicket' | 'isSecret'> | undefined
   resolver: Pick<NameResolver, 'resolve'> | undefined
   names: Pick<CopyKeeper['names'], 'orderOf' | 'servedOf'>
   privacy: Pick<PrivacyGuard, 'check'>
@@ -363,7 +363,7 @@ export class Control implements NodeControl {
     addrs: readonly string[],
     { ticketCid, ...call }: CallOptions & { ticketCid?: CID } = {},
   ): Promise<void> {
-    if (ticketCid !== undefined) this.#components.swarm?.noteTicket(ticketCid)
+    if (ticketCid !== undefined) this.#components.swarm?.noteTicket(ticketCid, [peerId])
     return this.#host().introduce(peerId, addrs, call)
   }
 
@@ -386,7 +386,7 @@ export class Control implements NodeControl {
       signal,
     })
     const cid = order && endOfName(order, Date.now()) === undefined ? order.cid : undefined
-    if (cid !== undefined) this.#components.swarm?.noteTicket(cid)
+    if (cid !== undefined) this.#components.swarm?.noteTicket(cid, found.peerIds)
     return {
       order: order?.bytes ?? new Uint8Array(),
       cid: cid ? formatCid(cid) : '',
@@ -425,6 +425,9 @@ export class Control implements NodeControl {
     // Without any connected peers, the search would block until the first one connects.
     if (found === limit && limit > 0) return
     if (host.peers().length === 0) return
+    // A private file is not announced, and a search would show its discovery key to strangers.
+    const isAmongMembers = this.#init.settings.node.mode === 'cluster_only'
+    if (!isAmongMembers && (await this.#components.swarm?.isSecret(cid)) !== false) return
     for await (const provider of discovery.findProviders(cid, call)) {
       yield provider
       found++

@@ -88,6 +88,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     client: swarm?.client,
     metadata,
     isMember: (peer) => members.isMember(peer),
+    isInTicket: (root, peer) => swarm?.network.isInTicket(root, peer) === true,
     connectedPeers: () => host?.peers().map(({ peerId }) => peerId) ?? [],
   })
   const exposedPins = new ExposedPins({ references, metadata, log })
@@ -242,7 +243,13 @@ function swarmOf(
     },
     { strategy, intervalMs },
   )
-  const client = new ChunkClient({ streams: withoutOldPeers(host), log, metrics, userDelays })
+  const client = new ChunkClient({
+    peerId: host.peerId,
+    streams: withoutOldPeers(host),
+    log,
+    metrics,
+    userDelays,
+  })
   const reputation = new Reputation()
   const offers = new Offers()
   const isClusterOnly = settings.node.mode === 'cluster_only'
@@ -297,9 +304,9 @@ function copyKeeperOf(
   const content = {
     integrity,
     keepFrom: (peer, cid, pin, signal) => files().keepFrom(peer, cid, pin, { signal }),
-    pinAdd: (cid, pin, signal) => {
+    pinAdd: ({ cid, publisher }, pin, signal) => {
       // The CID in an order is no more secret than the one in a ticket.
-      swarm?.network.noteTicket(cid)
+      swarm?.network.noteTicket(cid, [publisher])
       return files().pinAdd(cid, pin, { signal })
     },
   } satisfies Partial<CopyKeeperComponents>
@@ -337,6 +344,7 @@ function chunkServerOf(
   const allowed = new Set(settings.exchange.allow)
   return new ChunkServer(
     {
+      peerId: host.peerId,
       streams: host,
       store,
       leases,
@@ -349,6 +357,8 @@ function chunkServerOf(
           ? digests.map(() => isMember)
           : references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS })
       },
+      findPublic: (key, options) =>
+        references.findPublic(key, { ...options, waitMs: PUBLIC_WAIT_MS }),
       arePublic: (digests, options) =>
         references.arePublic(digests, { ...options, waitMs: PUBLIC_WAIT_MS }),
       fetchFrom: (from, cid, { by, order, ...options }) =>

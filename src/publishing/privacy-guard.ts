@@ -42,9 +42,11 @@ export interface PrivacyGuardComponents {
     'pinOf' | 'settle' | 'areReferenced' | 'arePublic' | 'endedPins' | 'changes'
   >
   /** Undefined if this node runs without a network. */
-  client: Pick<ChunkClient, 'has' | 'retrieve'> | undefined
+  client: Pick<ChunkClient, 'find' | 'has' | 'retrieve'> | undefined
   metadata: StateReader
   isMember(peerId: string): boolean
+  /** Checks whether a ticket for `root` has named the peer, which then needs no proof. */
+  isInTicket(root: CID, peerId: string): boolean
   /** Returns the ids of the connected peers. */
   connectedPeers(): string[]
 }
@@ -98,12 +100,13 @@ export class PrivacyGuard {
     root: CID,
     { sources = [], from, by = OWNER, ...options }: PrivacyCheckOptions,
   ): Promise<void> {
-    const { references, isMember } = this.#components
+    const { references, isMember, isInTicket } = this.#components
     const view = await this.#view()
     if ((await references.pinOf(root))?.isIntended || (view && isPublic(view, root))) return
     if (from === undefined && by === OWNER) await this.checkRoot(root)
     await references.settle(options)
     let strangers = [...new Set([from ?? [], sources].flat())].filter((id) => !isMember(id))
+    const needsNoProof = (id: string) => id === from || isInTicket(root, id)
     const limit = new Limit(REQUESTS_AT_ONCE)
     let ended: Set<string> | undefined
     // The root of a name is no secret, and the sources may be those of an earlier fetch of it.
@@ -117,7 +120,8 @@ export class PrivacyGuard {
       }
       let isRefused = false
       const ask = async (cid: CID) => {
-        if (!isRefused && !(await this.#isSentBy(strangers, cid, options))) isRefused = true
+        if (isRefused) return
+        if (!(await this.#isSentBy(strangers, cid, { ...options, needsNoProof }))) isRefused = true
       }
       // Asking for a block reveals its CID, so its manifest must have been sent first.
       for (const cid of cids) if (kindOf(cid) === 'manifest') await ask(cid)
@@ -223,21 +227,31 @@ export class PrivacyGuard {
 
   /** Returns the connected peers outside the cluster that have a root which is not secret itself. */
   async #strangersWith(root: CID, options: AbortOptions): Promise<string[]> {
-    const { client, connectedPeers, isMember } = this.#components
+    const { client, connectedPeers, isMember, isInTicket } = this.#components
     const peers = connectedPeers()
       .filter((peerId) => !isMember(peerId))
       .slice(0, ASKED_MAX)
     const call = { ...options, timeoutMs: MEMBER_TIMEOUT_MS }
-    const answers = await Promise.all(
-      peers.map((id) => client?.has(id, [root], call).catch(() => {})),
-    )
-    return peers.filter((_, i) => answers[i]?.[0])
+    const ask = async (id: string) =>
+      isInTicket(root, id)
+        ? (await client?.has(id, [root], call))?.[0]
+        : await client?.find(id, root, call).then(() => true)
+    const answers = await Promise.all(peers.map((id) => ask(id).catch(() => false)))
+    return peers.filter((_, i) => answers[i])
   }
 
-  async #isSentBy(peers: readonly string[], cid: CID, options: AbortOptions): Promise<boolean> {
+  async #isSentBy(
+    peers: readonly string[],
+    cid: CID,
+    { needsNoProof, ...options }: AbortOptions & { needsNoProof(peerId: string): boolean },
+  ): Promise<boolean> {
     const { client } = this.#components
     for (const peerId of peers) {
-      const bytes = await client?.retrieve(peerId, cid, MAX_CHUNK_BYTES, options).catch(() => {})
+      // A peer that has sent one part of the content may know nothing of the rest.
+      const sent = needsNoProof(peerId)
+        ? client?.retrieve(peerId, cid, MAX_CHUNK_BYTES, options)
+        : client?.find(peerId, cid, { ...options, sizeMaxBytes: MAX_CHUNK_BYTES })
+      const bytes = await sent?.catch(() => {})
       if (bytes && compareDigests(sha256(bytes.subarray()), digestOf(cid)) === 0) return true
     }
     return false

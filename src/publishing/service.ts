@@ -344,6 +344,9 @@ export class FilesService {
     cid: CID,
     options: FetchOptions & { from?: string } = {},
   ): AsyncGenerator<DirectoryEntry> {
+    const { network } = this.#components
+    const { root = cid } = options
+    network.noteEntry?.(root, cid)
     const session = this.#session(cid, options)
     try {
       const load = this.#fetcher.loader(session)
@@ -353,7 +356,11 @@ export class FilesService {
         yield { name: '', kind, cid, sizeBytes }
         return
       }
-      yield* directoryEntries(cid, load, { ...abort, ...(options.from && { from: options.from }) })
+      const range = { ...abort, ...(options.from && { from: options.from }) }
+      for await (const entry of directoryEntries(cid, load, range)) {
+        if (entry.kind !== 'symlink') network.noteEntry?.(root, entry.cid)
+        yield entry
+      }
     } finally {
       session.close()
     }

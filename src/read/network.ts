@@ -121,6 +121,8 @@ export interface FilesNetwork {
    * close the offer.
    */
   openOffer?(root: CID): Promise<Offer | undefined>
+  /** Records that `entry` is below `folder`, so that the peers of the folder's ticket are asked for it. */
+  noteEntry?(folder: CID, entry: CID): void
   /**
    * Announces the roots immediately. Returns false if that took longer than `waitMs` or no peer was
    * connected.

@@ -1,9 +1,18 @@
-/** Finds the peers that have a CID, by querying connected peers first and then the DHT. */
+/**
+ * Finds the peers that have a CID, by querying connected peers first and then the DHT. Only members and
+ * the peers of a ticket are sent the CID. All others are asked by its discovery key.
+ */
 
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, childController, DpsError, delay } from '../base/index.js'
 import { compareDigests, digestOf, kindOf, sha256 } from '../content/index.js'
-import type { ChunkClient, FoundProvider, Reputation, Strangers } from '../exchange/index.js'
+import {
+  type ChunkClient,
+  type FoundProvider,
+  GIVEN_BYTES_MAX,
+  type Reputation,
+  type Strangers,
+} from '../exchange/index.js'
 import type { Discovery, Host } from '../network/index.js'
 import { type RequestIds, requestIdsOf } from '../observability/index.js'
 
@@ -24,11 +33,6 @@ const ASK_TIMEOUT_MS = 2_000
  */
 const GIVING_MAX = 3
 /**
- * Maximum size, in bytes, of a manifest that is requested during the search. It is small because
- * several peers may send the same manifest.
- */
-const GIVEN_BYTES_MAX = 16 * 1024
-/**
  * Delay, in milliseconds, before starting the DHT lookup, which costs more than fetching a small
  * file.
  */
@@ -37,7 +41,9 @@ const SEARCH_AFTER_MS = 50
 export interface ProvidersComponents {
   host: Pick<Host, 'peers' | 'onConnect'>
   discovery: Pick<Discovery, 'findProviders'>
-  client: Pick<ChunkClient, 'has' | 'retrieve'>
+  client: Pick<ChunkClient, 'find' | 'has' | 'retrieve'>
+  /** Checks whether a peer may be sent the CID, because it is a member or a ticket names it. */
+  needsNoProof(peerId: string): boolean
   /** Used to skip peers that have sent false data before. */
   reputation: Pick<Reputation, 'trusted' | 'report'>
 }
@@ -49,7 +55,7 @@ export interface ProvidersComponents {
  */
 export async function* providersOf(
   cid: CID,
-  { host, discovery, client, reputation }: ProvidersComponents,
+  { host, discovery, client, reputation, needsNoProof }: ProvidersComponents,
   options: AbortOptions & RequestIds = {},
 ): AsyncGenerator<FoundProvider> {
   const controller = childController(options.signal)
@@ -64,26 +70,31 @@ export async function* providersOf(
     wake?.()
   }
   const call = { signal, timeoutMs: ASK_TIMEOUT_MS, ...requestIdsOf(options) }
-  const ask = async ({ peerId, addr }: { peerId: string; addr: string }) => {
-    const [has] = await client.has(peerId, [cid], call)
-    if (has) add({ peerId, addrs: [addr] })
-  }
-  const askToGive = async ({ peerId, addr }: { peerId: string; addr: string }) => {
-    try {
-      const root = await client.retrieve(peerId, cid, GIVEN_BYTES_MAX, call)
-      // Verify the manifest here, because the consumer may have stopped waiting and a false
-      // response must be reported regardless.
-      if (compareDigests(sha256(root.subarray()), digestOf(cid)) === 0) {
-        add({ peerId, addrs: [addr], root })
-      } else reputation.report(peerId, 'wrong-bytes')
-    } catch (error) {
+  /** Resolves to the block if the peer has sent it, and otherwise to whether the peer has it. */
+  const askByCid = async (peerId: string, sizeMaxBytes: number) => {
+    if (sizeMaxBytes === 0) return (await client.has(peerId, [cid], call))[0] === true
+    return await client.retrieve(peerId, cid, sizeMaxBytes, call).catch(
       // The peer has the manifest, but it is larger than the limit.
-      const longer = error instanceof DpsError && error.code === 'RESOURCE_EXHAUSTED'
-      if (longer) add({ peerId, addrs: [addr] })
-    }
+      (error) => error instanceof DpsError && error.code === 'RESOURCE_EXHAUSTED',
+    )
+  }
+  const ask = async ({ peerId, addr }: { peerId: string; addr: string }, sizeMaxBytes: number) => {
+    const mustProve = !needsNoProof(peerId)
+    const root = mustProve
+      ? ((await client.find(peerId, cid, { ...call, sizeMaxBytes })) ?? true)
+      : await askByCid(peerId, sizeMaxBytes)
+    if (root === false) return
+    const provider = { peerId, addrs: [addr], ...(mustProve && { evidence: 'proof' as const }) }
+    if (root === true) add(provider)
+    // Verify the manifest here, because the consumer may have stopped waiting and a false response
+    // must be reported regardless.
+    else if (compareDigests(sha256(root.subarray()), digestOf(cid)) === 0)
+      add({ ...provider, root })
+    else reputation.report(peerId, 'wrong-bytes')
   }
   const search = async () => {
-    for await (const provider of discovery.findProviders(cid, { signal })) add(provider)
+    for await (const provider of discovery.findProviders(cid, { signal }))
+      add(needsNoProof(provider.peerId) ? provider : { ...provider, evidence: 'claim' })
   }
   // Query the nearest peers first, because the first response is used.
   const nearestFirst = () =>
@@ -105,7 +116,7 @@ export async function* providersOf(
       asked.add(peer.peerId)
       running++
       // A peer that fails or doesn't support the protocol is treated as not having the CID.
-      ;(gives ? askToGive(peer) : ask(peer)).then(settle, settle)
+      ask(peer, gives ? GIVEN_BYTES_MAX : 0).then(settle, settle)
     }
   }
   let stopListening: (() => void) | undefined

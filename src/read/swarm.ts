@@ -2,9 +2,9 @@
  * Connects the files service to other peers, by combining chunk exchange with peer discovery. This
  * is the `FilesNetwork` of a running node.
  *
- * Its main responsibility is to keep private CIDs inside the cluster. Asking a peer for a CID
- * reveals that CID, and anyone who knows a CID can read the data. For a root that is or may be
- * private, the provider search is therefore restricted to connected members and never uses the DHT.
+ * Its main responsibility is to keep private CIDs inside the cluster. Even a discovery key
+ * lets a stranger confirm a guess about a file. For a root that is or may be private, the provider
+ * search is therefore restricted to connected members and never uses the DHT.
  * A fetched copy is offered and announced only if its root is known not to be private.
  *
  * Providers are tried from cheapest to most expensive. First comes the peer that the caller
@@ -61,8 +61,10 @@ import {
 import { OpenExtents } from './open-extents.js'
 import { providersOf, strangersOf } from './providers.js'
 
-/** Number of CIDs from recent tickets that are remembered. */
-const TICKETS_MAX = 1024
+/** Number of CIDs from recent tickets, and from the folders below them, that are remembered. */
+const TICKETS_MAX = 32_768
+/** Number of peers that are remembered for each of them. */
+const TICKET_PEERS_MAX = 64
 const PRIVACY_UNKNOWN =
   "only the drive's own machines were asked, because too few of them are online to tell whether this CID is private. Turn them on, or use a ticket"
 /**
@@ -159,7 +161,11 @@ export class SwarmNetwork implements FilesNetwork {
   readonly #strategy: SwarmNetworkInit['strategy']
   readonly #shared = new Map<string, SharedSession>()
   readonly #openExtents: OpenExtents
-  readonly #tickets = new LRUCache<string, true>({ max: TICKETS_MAX })
+  /** The peers that recent tickets have named, by CID. */
+  readonly #tickets = new LRUCache<string, readonly string[]>({
+    maxSize: TICKETS_MAX,
+    sizeCalculation: () => 1,
+  })
 
   constructor(components: SwarmNetworkComponents, init: SwarmNetworkInit) {
     const log = components.log.child({ component: 'files', service_id: 'files' })
@@ -208,13 +214,29 @@ export class SwarmNetwork implements FilesNetwork {
     return (await this.#mayShare(root)) ? this.#components.offers?.open() : undefined
   }
 
-  /** Records that a CID came from a ticket, so that it is no secret even while its privacy is unknown. */
-  noteTicket(cid: CID): void {
-    this.#tickets.set(formatCid(cid), true)
+  /**
+   * Records that a CID came from a ticket, so that strangers are asked even while its privacy is unknown.
+   *
+   * @param peerIds peers that the ticket names, which are sent the CID without a proof
+   */
+  noteTicket(cid: CID, peerIds: readonly string[] = []): void {
+    const all = new Set([...(this.#tickets.get(formatCid(cid)) ?? []), ...peerIds])
+    this.#tickets.set(formatCid(cid), [...all].slice(-TICKET_PEERS_MAX))
+  }
+
+  /** Extends the ticket of a folder, if it has one, to an entry that may then be read by its own CID. */
+  noteEntry(folder: CID, entry: CID): void {
+    const peerIds = this.#tickets.get(formatCid(folder))
+    if (peerIds !== undefined) this.noteTicket(entry, peerIds)
+  }
+
+  /** Checks whether a recent ticket for `root` has named the peer. */
+  isInTicket(root: CID, peerId: string): boolean {
+    return this.#tickets.get(formatCid(root))?.includes(peerId) === true
   }
 
   /** Checks whether only members may be asked for `root`. Returns undefined if that is so only for now. */
-  async #isSecret(root: CID): Promise<boolean | undefined> {
+  async isSecret(root: CID): Promise<boolean | undefined> {
     const { isPrivate = async () => false } = this.#components
     return (await isPrivate(root)) ?? (this.#tickets.has(formatCid(root)) ? false : undefined)
   }
@@ -241,13 +263,13 @@ export class SwarmNetwork implements FilesNetwork {
       // An answer of "no" stays, because strangers have been asked by then.
       if (isSecret !== false) {
         isSecret = undefined
-        isSecret = await this.#isSecret(root)
+        isSecret = await this.isSecret(root)
       }
       return isSecret
     }
     const findProviders = (cid: CID, options: AbortOptions = {}) => {
       const known = this.#knownProviders(cid, from)
-      const others = this.#findProviders(cid, checkSecret, { ...options, ...ids })
+      const others = this.#findProviders({ root, cid }, checkSecret, { ...options, ...ids })
       const found = knownFirst(known, others, { isFirst })
       isFirst = false
       return found
@@ -303,21 +325,23 @@ export class SwarmNetwork implements FilesNetwork {
   }
 
   /**
-   * Searches for the peers that have a CID. Asking a peer for a CID reveals the CID, and anyone who
-   * knows a CID can read its data, so only cluster members are queried unless `isSecret` resolves to
-   * false.
+   * Searches for the peers that have `cid`, which is `root` or a block below it. Only cluster members
+   * are queried unless `isSecret` resolves to false.
    */
   async *#findProviders(
-    cid: CID,
+    { root, cid }: { root: CID; cid: CID },
     isSecret: () => Promise<boolean | undefined>,
     options: AbortOptions & RequestIds,
   ): AsyncGenerator<FoundProvider> {
+    const needsNoProof = (peerId: string) =>
+      this.#components.isMember?.(peerId) === true || this.isInTicket(root, peerId)
+    const everybody = { ...this.#components, needsNoProof }
     if ((await isSecret()) === false) {
-      yield* providersOf(cid, this.#components, options)
+      yield* providersOf(cid, everybody, options)
       return
     }
     const members = {
-      ...this.#components,
+      ...everybody,
       host: { peers: () => this.#members(), onConnect: () => () => {} },
       discovery: { findProviders: noProviders },
     }
@@ -452,8 +476,9 @@ export class SwarmNetwork implements FilesNetwork {
     const { signal } = deadline
     const found: CopyResult[] = []
     try {
-      const isSecret = () => raceSignal(this.#isSecret(cid), signal)
-      for await (const { peerId, addrs } of this.#findProviders(cid, isSecret, { signal })) {
+      const isSecret = () => raceSignal(this.isSecret(cid), signal)
+      const providers = this.#findProviders({ root: cid, cid }, isSecret, { signal })
+      for await (const { peerId, addrs } of providers) {
         found.push({ peerId, where: addrs[0] ?? '', error: '' })
       }
     } catch {

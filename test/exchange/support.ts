@@ -5,6 +5,7 @@ import {
   type Digest,
   digestKey,
   digestOf,
+  findByDiscoveryKey,
   HashPool,
   sha256,
 } from '../../src/content/index.js'
@@ -104,6 +105,7 @@ export async function serve(
   const store = new MapStore()
   const server = new ChunkServer(
     {
+      peerId: node.peerId,
       streams: node.streams,
       store,
       leases: {
@@ -113,6 +115,7 @@ export async function serve(
       hashes: hashes(),
       allowed: () => false,
       readable: async (_peer, digests) => digests.map(() => true),
+      findPublic: async (key) => findByDiscoveryKey(store.chunks.keys(), key),
       fetchFrom: async () => ({ chunks: 0, newBytes: 0 }),
       log: silentLog,
       ...components,
@@ -125,7 +128,12 @@ export async function serve(
 }
 
 export function clientOf(node: BareNode, userDelays = { noteSlowPeer: () => {} }): ChunkClient {
-  const client = new ChunkClient({ streams: node.streams, log: silentLog, userDelays })
+  const client = new ChunkClient({
+    peerId: node.peerId,
+    streams: node.streams,
+    log: silentLog,
+    userDelays,
+  })
   cleanUp(() => client.stop())
   return client
 }

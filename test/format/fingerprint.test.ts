@@ -65,6 +65,7 @@ const FINGERPRINTS: Record<string, string> = {
   'samples-21.jsonl': '97304a4066438b5c176875a2e8818227bb863c48a5115ffadb59990715cfa757',
   'samples-22.jsonl': '828bafae37b503fc67e85f30f4c119cf29e26743c2a1089e1f934aaef94c54a6',
   'samples-23.jsonl': '34276272934212803d03b63c7aae0109d7ea41409b28589ea2ea7176e6e4a23d',
+  'samples-24.jsonl': '6ec0ec813ab1db8615fdfed2e761b59f3c1cb827cc5913a81156b501acbccadd',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
   'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',
   'samples-5.jsonl': 'bdd6238923e0dae6cfeee78a82e6c6d12590182c4bf73addd872979caa3b7ae2',

@@ -4,7 +4,12 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { DirectoryTreeBuilder, formatCid, parseCid } from '../../src/content/index.js'
+import {
+  DirectoryTreeBuilder,
+  formatCid,
+  hasDiscoveryKey,
+  parseCid,
+} from '../../src/content/index.js'
 import { ChunkServer } from '../../src/exchange/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
 import { startHost } from '../network/host-support.js'
@@ -45,7 +50,10 @@ async function offerFolderAround(cid: string, to: TestNode): Promise<string> {
   }
   const { host } = await startHost()
   const readable = (_: string, digests: Uint8Array[]) => store.has(digests)
-  const server = new ChunkServer({ streams: host, store, readable, log } as never)
+  const findPublic = async (key: Uint8Array) =>
+    hasDiscoveryKey(folder.multihash.digest, key) ? folder.multihash.digest : undefined
+  const components = { peerId: host.peerId, streams: host, store, readable, findPublic, log }
+  const server = new ChunkServer(components as never)
   await server.start()
   cleanUp(() => server.stop())
   await host.connect(to.addrs[0]!)

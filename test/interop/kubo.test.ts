@@ -50,7 +50,7 @@ test.skipIf(!hasKubo)('Kubo fetches what publish --ipfs offers, over Bitswap', a
   const node = await spawnNode({ env: { DPS_IPFS_BITSWAP: 'true' } })
   const folder = someFolder()
   const { stdout, stderr } = await node.ok(['publish', '-r', '--ipfs', folder])
-  expect(stderr).toBe('')
+  expect(stderr).toMatch(/^note: this is public[^\n]*\n$/)
   const cid = /^ipfs +(\w+) folder$/m.exec(stdout)![1]!
   // Kubo gives up after 5 seconds, which may be too short on a busy machine.
   await eventually('a connection', () => kubo.run('swarm', 'connect', node.addrs[0]!) !== '')
@@ -135,7 +135,7 @@ test('Kubo finds the node in the IPFS DHT by CID alone', async ({ skip }) => {
   const node = await spawnNode({ prefix, listen: nodeAddr!, env, flags })
   const folder = someFolder()
   const { stdout, stderr } = await node.ok(['publish', '-r', '--ipfs', folder])
-  expect(stderr).toBe('')
+  expect(stderr).toMatch(/^note: this is public[^\n]*\n$/)
   const cid = /^ipfs +(\w+) folder$/m.exec(stdout)![1]!
   await eventually('the announcement', () => node.log.includes(`announced ${cid}`), patiently)
 

@@ -14,7 +14,7 @@ import * as Digest from 'multiformats/hashes/digest'
 import { writer } from 'protons-runtime'
 import { expect, test } from 'vitest'
 import { encodeProvider, encodeProviderRecord } from '../../src/network/discovery/kad.js'
-import { textOf } from '../../src/network/discovery/keys.js'
+import { dhtKeyOf, textOf } from '../../src/network/discovery/keys.js'
 import { hasDhtPeers } from '../../src/network/discovery/search.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { providersOf, startHost } from './host-support.js'
@@ -100,7 +100,9 @@ test('dht interop: a server that answers no ping of either kind gets each record
   const cids = cidsOf(600)
   expect(await discovery.provide(cids)).toEqual({ peers: 1 })
   expect(discovery.status().waiting).toBe(0)
-  expect(rust.seen.keys.sort()).toEqual(cids.map((cid) => textOf(cid.multihash.bytes)).sort())
+  expect(rust.seen.keys.sort()).toEqual(
+    cids.map((cid) => textOf(dhtKeyOf(cid.multihash.bytes))).sort(),
+  )
 })
 
 test('dht interop: concurrent lookups and announcements stay within 32 streams', async () => {

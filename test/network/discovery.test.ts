@@ -11,7 +11,7 @@ import { CID } from 'multiformats/cid'
 import { sha256 } from 'multiformats/hashes/sha2'
 import { expect, test } from 'vitest'
 import { Discovery } from '../../src/network/discovery/discovery.js'
-import { textOf } from '../../src/network/discovery/keys.js'
+import { dhtKeyOf, textOf } from '../../src/network/discovery/keys.js'
 import { silentLog } from '../../src/observability/index.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
 import { openTables, portOf, providersOf, startHost, type TestHost } from './host-support.js'
@@ -84,16 +84,24 @@ test('discovery: an unmodified kad-dht stores our records and returns them', asy
   expect(await a.discovery.provide(cids)).toEqual({ peers: 1 })
   for (const cid of [cids[0]!, cids[599]!]) {
     const found: string[] = []
-    for await (const event of plain.services.dht.findProviders(cid)) {
+    for await (const event of plain.services.dht.findProviders(
+      CID.decode(dhtKeyOf(cid.multihash.bytes)),
+    )) {
       if (event.name === 'PROVIDER') found.push(...event.providers.map(({ id }) => id.toString()))
     }
     expect(found).toEqual([a.host.peerId])
   }
   // The plain node also finds a record that only this host has, because it asks this host.
   const late = await cidOf('only at home')
-  await a.host.store.putProvider([textOf(late.multihash.bytes)], a.host.peerId, Date.now())
+  await a.host.store.putProvider(
+    [textOf(dhtKeyOf(late.multihash.bytes))],
+    a.host.peerId,
+    Date.now(),
+  )
   const found: string[] = []
-  for await (const event of plain.services.dht.findProviders(late)) {
+  for await (const event of plain.services.dht.findProviders(
+    CID.decode(dhtKeyOf(late.multihash.bytes)),
+  )) {
     if (event.name === 'PROVIDER') found.push(...event.providers.map(({ id }) => id.toString()))
   }
   expect(found).toEqual([a.host.peerId])
@@ -147,7 +155,7 @@ test('discovery: keys are reannounced before they expire, even after a restart',
 async function recordTimes(at: TestHost, cids: CID[]): Promise<number[]> {
   const times: number[] = []
   for (const cid of cids) {
-    const prefix = `/dht/provider/${textOf(cid.multihash.bytes)}`
+    const prefix = `/dht/provider/${textOf(dhtKeyOf(cid.multihash.bytes))}`
     for await (const { value } of at.host.store.query({ prefix })) times.push(decodeVarint(value))
   }
   return times
@@ -195,7 +203,7 @@ test('discovery: a provider missing from the peer store does not fail the whole 
   await b.discovery.provide([cid])
   const stranger = '12D3KooWGzxzKZYveHXtpG6AsrUJBcWxHBFS2HsEoGTxrMLvKXtf'
   for (const { host } of [a, b, c]) {
-    await host.store.putProvider([textOf(cid.multihash.bytes)], stranger, Date.now())
+    await host.store.putProvider([textOf(dhtKeyOf(cid.multihash.bytes))], stranger, Date.now())
   }
   const d = await startHost({ bootstrap: [a.addr] })
   await eventually('in its table', () => kad(d).routingTable.size > 0)
@@ -212,7 +220,7 @@ test('discovery: records older than 48 hours are not returned', async () => {
   await eventually('in its table', () => kad(b).routingTable.size === 1)
   const cid = await cidOf('old')
   const hours = (count: number) => Date.now() - count * 3_600_000
-  const text = textOf(cid.multihash.bytes)
+  const text = textOf(dhtKeyOf(cid.multihash.bytes))
   await a.host.store.putProvider([text], a.host.peerId, hours(49))
   expect(await providersOf(b, cid)).toEqual([])
   await a.host.store.putProvider([text], a.host.peerId, hours(47))
@@ -227,7 +235,11 @@ test('discovery: each provider is returned once, connected ones first, excluding
   await away.stop()
   const addr = `/ip4/127.0.0.1/tcp/${portOf(away.addr)}`
   await a.host.learn(away.host.peerId, [addr])
-  await a.host.store.putProvider([textOf(cid.multihash.bytes)], away.host.peerId, Date.now())
+  await a.host.store.putProvider(
+    [textOf(dhtKeyOf(cid.multihash.bytes))],
+    away.host.peerId,
+    Date.now(),
+  )
   expect(await providersOf(a, cid)).toEqual([
     { peerId: b.host.peerId, addrs: [`/ip4/127.0.0.1/tcp/${portOf(b.addr)}`] },
     { peerId: away.host.peerId, addrs: [addr] },

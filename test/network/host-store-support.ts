@@ -28,6 +28,8 @@ export async function contentOf(
   for await (const pair of store.query({ prefix })) {
     content.set(pair.key.toString(), pair.value[0] ?? -1)
   }
+  // The store writes this key itself when it is opened.
+  content.delete('/dps/discovery-keys')
   return content
 }
 

@@ -97,7 +97,7 @@ export class KeeperSwarm {
           isAllowed: (publisher) => allow.has(publisher),
           integrity,
           keepFrom: (from, cid, pin, signal) => files.keepFrom(from, cid, pin, { signal }),
-          pinAdd: (cid, pin, signal) => files.pinAdd(cid, pin, { signal }),
+          pinAdd: ({ cid }, pin, signal) => files.pinAdd(cid, pin, { signal }),
         },
         { graceMs: this.#graceMs },
       )

@@ -51,12 +51,15 @@ test('private files: strangers can fetch only pinned and public content', async 
     await expect(chunks.retrieve(node.peerId, cid, 1024)).rejects.toMatchObject({
       code: 'NOT_FOUND',
     })
+    await expect(chunks.find(node.peerId, cid)).rejects.toMatchObject({ code: 'NOT_FOUND' })
   }
 
   const open = await put('for everybody', '/open', 'public')
   expect(await has([...open, ...secret])).toEqual([true, true, false, false])
   const read = await chunks.retrieve(node.peerId, open[1]!, 1024)
   expect(Buffer.from(read.subarray()).toString()).toBe('for everybody')
+  const found = await chunks.find(node.peerId, open[1]!, { sizeMaxBytes: 1024 })
+  expect(Buffer.from(found!.subarray()).toString()).toBe('for everybody')
 
   await client.publish(once('the code is 4711'))
   expect(await has(secret)).toEqual([true, true])

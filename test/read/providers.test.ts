@@ -13,6 +13,7 @@ function components(init: {
   dhtFails?: boolean
   root?: Uint8Array
   liar?: string
+  areStrangers?: boolean
 }): ProvidersComponents & { aborted: string[]; lookups: number; reported: string[] } {
   const aborted: string[] = []
   const root = init.root ?? content
@@ -42,7 +43,12 @@ function components(init: {
       trusted: (peer) => peer !== init.liar,
       report: (peer) => parts.reported.push(peer),
     },
+    needsNoProof: () => !init.areStrangers,
     client: {
+      find: async (peer, _, options) => {
+        if (!(await answer(peer, options))) throw new DpsError('NOT_FOUND', 'not here')
+        return root.length > options!.sizeMaxBytes! ? undefined : new Uint8ArrayList(root)
+      },
       has: async (peer, _, options) => [await answer(peer, options)],
       retrieve: async (peer, _, sizeMaxBytes, options) => {
         if (!(await answer(peer, options))) throw new DpsError('NOT_FOUND', 'not here')
@@ -70,6 +76,18 @@ async function all(parts: ProvidersComponents): Promise<string[]> {
 test('providers: returns connected peers and peers from the DHT, without duplicates', async () => {
   const parts = components({ has: { a: true, b: false, c: 'error' }, dht: ['a', 'd'] })
   expect(await all(parts)).toEqual(['a', 'd'])
+})
+
+test('providers: strangers are asked for a proof, and the DHT gives only a claim', async () => {
+  const parts = components({ has: { a: true, b: false }, dht: ['d'], areStrangers: true })
+  const { find } = parts.client
+  const found = []
+  for await (const provider of providersOf(cid, { ...parts, client: { find } as never }))
+    found.push([provider.peerId, provider.evidence, provider.root?.subarray()])
+  expect(found).toEqual([
+    ['a', 'proof', content],
+    ['d', 'claim', undefined],
+  ])
 })
 
 test('providers: a peer that sent corrupt data is not asked again', async () => {

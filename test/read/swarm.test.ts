@@ -43,6 +43,7 @@ function network(isPrivate: boolean | undefined, connected = ['member', 'strange
       },
     },
     client: {
+      find: nobodyHas,
       has: nobodyHas,
       retrieve: nobodyHas,
       retrieveInto: nobodyHas,
@@ -52,7 +53,7 @@ function network(isPrivate: boolean | undefined, connected = ['member', 'strange
     reputation: new Reputation(),
     store: {},
     holders: async () => [{ peerId: 'holder', addrs: [] }],
-    isMember: (peer: string) => peer !== 'stranger',
+    isMember: (peer: string) => ['holder', 'member'].includes(peer),
     isPrivate: async () => isPrivate,
     log: silentLog,
   }
@@ -81,6 +82,22 @@ test.each([true, undefined])(
 
 test('swarm: other files are requested from all peers', async () => {
   expect(await askedFor(false)).toEqual(['DHT', 'holder', 'member', 'stranger'])
+})
+
+test('swarm: only members and the peers of a ticket are sent a CID without a proof', async () => {
+  const { swarm, components } = network(false, ['member', 'named', 'stranger'])
+  const find = vi.fn(components.client.find)
+  components.client.find = find
+  const askedByKey = async (cid: CID) => {
+    find.mockClear()
+    await swarm.providers(cid, 60_000)
+    return find.mock.calls.map(([peer]) => peer)
+  }
+  swarm.noteTicket(root, ['named'])
+  expect(await askedByKey(root)).toEqual(['stranger'])
+  expect(await askedByKey(chunk)).toEqual(['named', 'stranger'])
+  swarm.noteEntry(root, chunk)
+  expect(await askedByKey(chunk)).toEqual(['stranger'])
 })
 
 test('swarm: while a connected holder sends a file, nobody else is asked', async () => {

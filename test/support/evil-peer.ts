@@ -8,7 +8,7 @@
  * await evil.provide(cid)
  */
 import '../../src/network/workarounds/polyfill.js'
-import { randomBytes as trueRandomBytes } from 'node:crypto'
+import { createHash, createHmac, randomBytes as trueRandomBytes } from 'node:crypto'
 import { noise } from '@chainsafe/libp2p-noise'
 import { yamux } from '@chainsafe/libp2p-yamux'
 import { identify } from '@libp2p/identify'
@@ -20,7 +20,13 @@ import { createLibp2p } from 'libp2p'
 import { CID } from 'multiformats/cid'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { FrameHeader } from '../../src/wire/call/call.js'
-import { HasReply, HasRequest, RetrieveRequest } from '../../src/wire/exchange/exchange.js'
+import {
+  FindReply,
+  FindRequest,
+  HasReply,
+  HasRequest,
+  RetrieveRequest,
+} from '../../src/wire/exchange/exchange.js'
 import { cleanUp, eventually } from './temp.js'
 
 const CHUNK_PROTOCOL = '/dps/chunk/1.0.0'
@@ -42,6 +48,12 @@ export function varint(value: number): Buffer {
 /** A length-delimited protobuf field. */
 export function field(number: number, bytes: Uint8Array): Buffer {
   return Buffer.concat([varint((number << 3) | 2), varint(bytes.length), bytes])
+}
+
+/** The discovery key of a digest, as docs/internals/formats.md specifies it. */
+function keyOf(digest: Uint8Array): Buffer {
+  const hash = createHash('sha256').update('dps-discovery-key:').update(digest).digest()
+  return Buffer.concat([digest.subarray(0, 4), hash.subarray(4)])
 }
 
 /** A frame as the program would write it, unless lengths are given that are wrong. */
@@ -229,6 +241,8 @@ export class EvilPeer {
   onRetrieve: Lie
   readonly #libp2p: Libp2p
   readonly #swarm: string[] = []
+  /** The digests of the CIDs that it has provided, for which it gives correct proofs. */
+  readonly #provided: Uint8Array[] = []
 
   private constructor(libp2p: Libp2p, onRetrieve: Lie) {
     this.#libp2p = libp2p
@@ -251,10 +265,14 @@ export class EvilPeer {
     })
     const peer = new EvilPeer(libp2p, onRetrieve)
     cleanUp(() => peer.stop())
-    await libp2p.handle(CHUNK_PROTOCOL, (stream) => peer.#serve(stream), {
-      maxInboundStreams: 10_000,
-      maxOutboundStreams: 10_000,
-    })
+    await libp2p.handle(
+      CHUNK_PROTOCOL,
+      (stream, { remotePeer }) => peer.#serve(stream, `${remotePeer}`),
+      {
+        maxInboundStreams: 10_000,
+        maxOutboundStreams: 10_000,
+      },
+    )
     for (const addr of swarm) await peer.connect(addr)
     return peer
   }
@@ -282,7 +300,9 @@ export class EvilPeer {
    * table of its own, so that peers which leave at the end of a test slow down nobody's queries.
    */
   async provide(cid: string): Promise<void> {
-    const record = this.record(CID.parse(cid).multihash.bytes)
+    const { digest } = CID.parse(cid).multihash
+    this.#provided.push(digest)
+    const record = this.record(Buffer.concat([Buffer.of(0x12, 32), keyOf(digest)]))
     for (const addr of this.#swarm) await this.tell(addr, KAD_PROTOCOL, [record])
   }
 
@@ -366,8 +386,30 @@ export class EvilPeer {
     return answers
   }
 
-  #serve(stream: Stream): void {
-    onFrames(stream, (header) => this.#onRequest(stream, header))
+  #serve(stream: Stream, caller: string): void {
+    onFrames(stream, (header) =>
+      header.method === 'find'
+        ? this.#onFind(stream, caller, header)
+        : this.#onRequest(stream, header),
+    )
+  }
+
+  /** Proves that it knows the CID, so that it is asked for chunks and can lie about them. */
+  #onFind(stream: Stream, caller: string, { callId, payload }: FrameHeader): void {
+    const { key } = FindRequest.decode(payload)
+    const known = [
+      ...this.#provided,
+      ...[...this.chunks.keys()].map((hex) => Buffer.from(hex, 'hex')),
+    ]
+    const digest = known.find((each) => keyOf(each).equals(key))
+    if (digest === undefined) {
+      const error = { code: 'NOT_FOUND', message: 'not here', hint: '', reason: '' }
+      void push(stream, frame({ kind: KIND.error, callId, error }))
+      return
+    }
+    const text = `dps-proof:reply:${caller}:${this.peerId}`
+    const proof = new Uint8Array(createHmac('sha256', digest).update(text).digest())
+    void push(stream, frame({ ...reply(callId), payload: FindReply.encode({ proof }) }))
   }
 
   #onRequest(stream: Stream, { kind, callId, method, payload }: FrameHeader): void {

@@ -55,6 +55,7 @@ export async function world(
     client: undefined,
     metadata: { read: () => Promise.reject(new DpsError('UNAVAILABLE', 'there is no drive')) },
     isMember: () => false,
+    isInTicket: () => false,
     connectedPeers: () => [],
   })
   const shared = { store, references, known, hashes, network, ...(hashOf && { hashOf }) }

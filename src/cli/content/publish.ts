@@ -309,6 +309,9 @@ async function offerToIpfs(
     if (context.json) context.value({ event: 'ipfs', cid: offered.cid, name })
     else context.line(isQuiet ? offered.cid : `ipfs  ${offered.cid} ${shown(name || '-')}`)
   }
+  context.note(
+    'note: this is public, because IPFS shows its CID to peers that take part in a search',
+  )
   if (hasGateway) return
   context.note(
     'note: IPFS peers can fetch it only if this node serves IPFS; enable this setting, then restart the node: dps-node config set ipfs.bitswap true',

@@ -92,7 +92,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
         '--as <label>',
         'print a ticket that always leads to the newest version published with this label',
       )
-      .option('--ipfs', 'also serve it to IPFS clients, and print its IPFS CID')
+      .option('--ipfs', 'also make it public on IPFS, and print its IPFS CID')
       .option(
         '--serve',
         'run as a temporary peer that stores nothing and serves the files until Ctrl-C',

@@ -60,7 +60,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     "With --force, a folder is merged into an existing one: files that already have the right content are left untouched, and local files that aren't in the source are listed and kept. A file never replaces a folder, or vice versa; a ticket from publish --as renames the local entry to NAME.kept-… instead.",
   ],
   publish: [
-    'A CID is announced to other peers, so it is not a secret: anyone who can reach this node can fetch what you publish.',
+    'The CID is the key: whoever has it or the ticket can fetch what you publish, and other peers never learn it. With --ipfs, the content is public, because IPFS shows CIDs to every peer that it asks.',
     'Unless a node is running on this machine, and always with --serve or --web, the command runs as a temporary peer: it stores nothing, and serves the files in place until Ctrl-C. If your node is stopped, -q, -Q and --json fail instead, unless you add --serve, --web or --store.',
     'With -r, hidden files and files listed in a .dpsignore are skipped. That file uses .gitignore syntax, and applies even with --hidden. A path given on the command line is always published.',
   ],

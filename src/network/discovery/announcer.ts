@@ -85,7 +85,7 @@ export class Announcer {
     return { end, peers: [...closest, ...others.filter(({ peerId }) => !known.has(peerId))] }
   }
 
-  async #closestPeers({ multihash }: ProvideKey, options: AbortOptions): Promise<KadPeer[]> {
+  async #closestPeers({ dhtKey }: ProvideKey, options: AbortOptions): Promise<KadPeer[]> {
     const found = new Map<string, KadPeer>()
     const answered = new Map<string, KadPeer>()
     const deadline = new Deadline(QUERY_TIMEOUT_MS, { signal: options.signal })
@@ -98,7 +98,7 @@ export class Announcer {
     }
     try {
       const { dht } = this.#host.libp2p.services
-      for await (const event of dht.getClosestPeers(multihash, { signal })) {
+      for await (const event of dht.getClosestPeers(dhtKey, { signal })) {
         if (event.name === 'FINAL_PEER') add(found, event.peer.id)
         else if (event.name === 'PEER_RESPONSE') add(answered, event.from)
       }
@@ -126,7 +126,7 @@ export class Announcer {
     options: AbortOptions,
   ): Promise<boolean[]> {
     const { k } = this.#host.libp2p.services.dht
-    const records = region.map(({ multihash }) => encodeProviderRecord(multihash, provider))
+    const records = region.map(({ dhtKey }) => encodeProviderRecord(dhtKey, provider))
     const indexesOf = new Map<string, number[]>(peers.map(({ peerId }) => [peerId, []]))
     for (const [index, { kadId }] of region.entries()) {
       for (const { peerId } of nearest(kadId, peers, k)) indexesOf.get(peerId)!.push(index)

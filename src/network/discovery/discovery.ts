@@ -1,6 +1,6 @@
 /**
  * Manages provider records in the DHT: announces the CIDs that this node has, and finds the peers
- * that have a given CID.
+ * that have a given CID. Callers pass CIDs, but only their discovery keys reach the DHT.
  */
 import type { CID } from 'multiformats/cid'
 import {
@@ -221,7 +221,7 @@ export class Discovery implements Part {
   async forget(cids: Iterable<CID>): Promise<void> {
     const texts = textsOf(cids)
     await this.#queue.forget(texts)
-    await this.#host.store.deleteProvider(texts, this.#host.peerId)
+    await this.#host.store.deleteProvider(recordTexts(texts), this.#host.peerId)
   }
 
   /**
@@ -265,6 +265,7 @@ export class Discovery implements Part {
   async #prepare(signal: AbortSignal): Promise<void> {
     if (!this.#isCounted) {
       await this.#queue.recount()
+      await this.#queue.migrate()
       // Data may have been freed while the node was stopped. Keys beyond the first batch are
       // checked when they become due.
       await this.#dropMissing(await this.#queue.first())
@@ -283,7 +284,7 @@ export class Discovery implements Part {
     const gone = keys.filter((_, i) => !here[i]).map(({ text }) => text)
     if (gone.length === 0) return keys
     await this.#queue.forget(gone)
-    await this.#host.store.deleteProvider(gone, this.#host.peerId)
+    await this.#host.store.deleteProvider(recordTexts(gone), this.#host.peerId)
     return keys.filter((_, i) => here[i])
   }
 
@@ -310,7 +311,7 @@ export class Discovery implements Part {
   }
 
   async #storeOwnRecords(texts: readonly string[]): Promise<void> {
-    await this.#host.store.putProvider(texts, this.#host.peerId, this.#clock.now())
+    await this.#host.store.putProvider(recordTexts(texts), this.#host.peerId, this.#clock.now())
   }
 
   #registerMetrics(): void {
@@ -329,6 +330,11 @@ export class Discovery implements Part {
       collect: (gauge) => gauge.set(this.#queue.waiting),
     })
   }
+}
+
+/** Converts keys of the schedule to those of their provider records, one at a time. */
+function* recordTexts(texts: readonly string[]): Generator<string> {
+  for (const text of texts) yield textOf(provideKey(text).dhtKey)
 }
 
 function textsOf(cids: Iterable<CID>): string[] {

@@ -4,14 +4,17 @@
  */
 import { createHash } from 'node:crypto'
 import { base32 } from 'multiformats/bases/base32'
+import { CODE_SHA256, DIGEST_BYTES, discoveryKey } from '../../content/index.js'
 
-/**
- * A key to announce, consisting of the multihash, its text form (which identifies the stored
- * records), and its position in the key space.
- */
+/** A CID to announce. */
 export interface ProvideKey {
+  /** The CID's own multihash, which must never be sent to a peer. */
   multihash: Uint8Array
+  /** The text form of `multihash`, which identifies it in the announcement schedule. */
   text: string
+  /** The key of its provider records. See {@link dhtKeyOf}. */
+  dhtKey: Uint8Array
+  /** The position of `dhtKey` in the key space. */
   kadId: Uint8Array
 }
 
@@ -28,6 +31,18 @@ export function kadIdOf(multihash: Uint8Array): Uint8Array {
   return createHash('sha256').update(multihash).digest()
 }
 
+/**
+ * Returns the key under which a CID's multihash is found in the DHT: its discovery key, in the form of
+ * a sha2-256 multihash, because kad-dht accepts no other.
+ */
+export function dhtKeyOf(multihash: Uint8Array): Uint8Array {
+  return Uint8Array.of(
+    CODE_SHA256,
+    DIGEST_BYTES,
+    ...discoveryKey(multihash.subarray(-DIGEST_BYTES)),
+  )
+}
+
 /** Encodes a multihash in base32, the form in which it appears in database keys. */
 export function textOf(multihash: Uint8Array): string {
   return base32.baseEncode(multihash)
@@ -36,7 +51,8 @@ export function textOf(multihash: Uint8Array): string {
 /** Builds a {@link ProvideKey} from the base32 text of a multihash. */
 export function provideKey(text: string): ProvideKey {
   const multihash = base32.baseDecode(text)
-  return { multihash, text, kadId: kadIdOf(multihash) }
+  const dhtKey = dhtKeyOf(multihash)
+  return { multihash, text, dhtKey, kadId: kadIdOf(dhtKey) }
 }
 
 /** Returns the number of leading bits that `a` and `b` have in common. */

@@ -4,7 +4,7 @@
  *
  * Each key has two rows. `k<key>` holds the due time (8 bytes, big-endian milliseconds).
  * `t<due time, 16 hex digits><key>` is empty and orders the keys by due time. `<key>` is the
- * multihash in base32.
+ * CID's multihash in base32. The empty row `v` says that the due times are those of discovery keys.
  */
 
 import { type Clock, HOUR_MS, SerialQueue, type Table, type TableOp } from '../../base/index.js'
@@ -27,6 +27,7 @@ const INTERVAL_MS = 22 * 3_600_000
 /** Minimum time between two announcements of the same key, as a fraction of the interval. */
 const GAP_SHARE = 1 / 11
 const BATCH_KEYS = 1000
+const MIGRATED_ROW = 'v'
 
 /** A persistent queue of DHT keys, ordered by the time at which each must next be announced. */
 export class ProvideQueue {
@@ -159,9 +160,25 @@ export class ProvideQueue {
    * Makes keys due immediately if they were scheduled while the clock was set too far ahead.
    * Otherwise, their records would expire before the next announcement.
    */
-  async rescheduleFarFuture(): Promise<void> {
+  rescheduleFarFuture(): Promise<void> {
+    return this.#makeDue(this.#cycleMs + this.#gapMs + HOUR_MS)
+  }
+
+  /**
+   * Makes all keys of a schedule from version 0.5.0 due, once. That version announced plain CIDs, so
+   * no peer has a record under their discovery keys.
+   */
+  async migrate(): Promise<void> {
+    const [isMigrated] = await this.#table.getMany([MIGRATED_ROW])
+    if (isMigrated !== undefined) return
+    await this.#makeDue(1)
+    await this.#table.batch([{ type: 'put', key: MIGRATED_ROW, value: new Uint8Array(0) }])
+  }
+
+  /** Makes the keys due immediately that would be due in `inMs` or later. */
+  async #makeDue(inMs: number): Promise<void> {
     const now = this.#clock.now()
-    const gte = `t${hex(now + this.#cycleMs + this.#gapMs + HOUR_MS)}`
+    const gte = `t${hex(now + inMs)}`
     for (;;) {
       const keys: ProvideKey[] = []
       for await (const [row] of this.#table.iterator({ gte, lt: 'u', limit: BATCH_KEYS })) {

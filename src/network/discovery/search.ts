@@ -1,10 +1,11 @@
-/** Looks up the providers of a CID in the DHT. */
+/** Looks up the providers of a CID in the DHT, by its discovery key. */
 import type { PeerInfo } from '@libp2p/interface'
-import type { CID } from 'multiformats/cid'
+import { CID } from 'multiformats/cid'
 import { type AbortOptions, Deadline, delay } from '../../base/index.js'
 import { PROVIDERS_PER_RESPONSE } from '../host/store.js'
 import type { Host } from '../host.js'
 import { routingTableSize } from '../workarounds/routing-table.js'
+import { dhtKeyOf } from './keys.js'
 
 export interface Provider {
   peerId: string
@@ -31,7 +32,8 @@ const FIND_TIMEOUT_MS = 10_000
 export const TABLE_POLL_MS = 50
 
 /**
- * Finds peers that claim to have the CID. Each peer is yielded once, and this host is never
+ * Finds peers that claim to have the CID. Anybody can claim that without knowing the CID, so they must
+ * not be sent it without a proof. Each peer is yielded once, and this host is never
  * included. Peers from the local records come first, with connected peers before the others,
  * followed by results from the DHT as they arrive. The search ends when the DHT has no more results
  * or the timeout expires. If no peer is connected yet, the search waits for the first connection.
@@ -52,12 +54,13 @@ export async function* findInDht(
   if (stopping?.aborted) stop()
   stopping?.addEventListener('abort', stop)
   const seen = new Set([host.peerId])
+  const key = CID.decode(dhtKeyOf(cid.multihash.bytes))
   try {
     const early = !hasDhtPeers(host)
-    yield* query(host, cid, seen, signal)
+    yield* query(host, key, seen, signal)
     if (!early || seen.size > 1) return
     while (!hasDhtPeers(host)) await delay(TABLE_POLL_MS, { signal })
-    yield* query(host, cid, seen, signal)
+    yield* query(host, key, seen, signal)
   } catch (error) {
     options.signal?.throwIfAborted()
     if (!signal.aborted) throw error
@@ -69,12 +72,12 @@ export async function* findInDht(
 
 async function* query(
   host: Host,
-  cid: CID,
+  key: CID,
   seen: Set<string>,
   signal: AbortSignal,
 ): AsyncGenerator<Provider> {
   const { dht } = host.libp2p.services
-  for await (const event of dht.findProviders(cid, { signal })) {
+  for await (const event of dht.findProviders(key, { signal })) {
     if (event.name !== 'PROVIDER') continue
     const providers = event.providers.slice(0, PROVIDERS_PER_RESPONSE)
     const fresh = providers.filter(({ id }) => !seen.has(id.toString()))

@@ -34,6 +34,8 @@ export const PROVIDER_VALIDITY_MS = 48 * 3_600_000
 
 /** The key prefix of libp2p's peer store. */
 const PEER_PREFIX = '/peers/'
+/** Present once the provider records with plain CIDs have been deleted. */
+const MIGRATED_KEY = '/dps/discovery-keys'
 
 /**
  * Delay, in milliseconds, before pending writes are flushed. They are flushed sooner if there are
@@ -370,6 +372,8 @@ export async function openHostStore(
     const db = await openScrubbed(make, path, { name: 'dht-scrub', onCorruption: () => {} })
     const store = new HostStore(db, limits)
     await store.open()
+    // This fails on a full disk, which must not prevent a start. The next start tries again.
+    await dropPlainRecords(db).catch(() => {})
     return store
   }
   try {
@@ -381,6 +385,14 @@ export async function openHostStore(
     onCorruption(movedTo, error)
     return open()
   }
+}
+
+/** Deletes the provider records of version 0.5.0, whose keys were plain CIDs, once. */
+async function dropPlainRecords(db: Level<string, Uint8Array>): Promise<void> {
+  const [isMigrated] = await db.getMany([MIGRATED_KEY])
+  if (isMigrated !== undefined) return
+  await db.clear({ gt: PROVIDER_PREFIX, lt: `${PROVIDER_PREFIX}\xff` })
+  await db.put(MIGRATED_KEY, new Uint8Array(0))
 }
 
 function isOneContent(prefix: string | undefined): boolean {

@@ -1,5 +1,4 @@
 /** Fetches the newest version of a name, and lets go of the others. */
-import type { CID } from 'multiformats/cid'
 import { type Clock, DpsError, humanBytes } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
@@ -28,7 +27,7 @@ export interface NameVersionsComponents {
   references: Pick<References, 'pin' | 'pinOf' | 'endPin' | 'endedPins' | 'dropEnded'>
   /** Fetches and pins content as `pin add` does, which includes its privacy check. */
   pinAdd(
-    cid: CID,
+    order: Pick<CopyOrder, 'cid' | 'publisher'>,
     pin: Partial<FetchPin> & { maxEntries?: number; timeoutMs?: number },
     signal: AbortSignal,
   ): AsyncIterable<FetchEvent>
@@ -73,7 +72,7 @@ export class NameVersions {
     const keep = async (pin: Partial<FetchPin>) => {
       const entries = follow?.maxEntries && { maxEntries: follow.maxEntries }
       const request = { ...pin, ...entries, ...(timeoutMs && { timeoutMs }) }
-      for await (const event of pinAdd(order.cid, request, signal)) onEvent?.(event)
+      for await (const event of pinAdd(order, request, signal)) onEvent?.(event)
     }
     const pin = await references.pinOf(order.cid)
     const own = pin && claimsOf(pin).find(({ by }) => by === claim.by)

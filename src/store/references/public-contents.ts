@@ -167,10 +167,35 @@ export class PublicContents {
    * for chunks that are not yet known to be public, and then treats them as private. It waits as
    * long for the removal of a pin to be counted.
    */
-  async includes(
+  includes(
     digests: readonly Digest[],
-    { waitMs, signal }: AbortOptions & { waitMs: number },
+    options: AbortOptions & { waitMs: number },
   ): Promise<boolean[]> {
+    const lookUp = async () =>
+      (await this.#lookUp(digests)).map((is, i) => is && !this.#isHidden(digests[i]!))
+    return this.#whenCounted(lookUp, (found) => found.every(Boolean), options)
+  }
+
+  /** Returns the public digest that has this discovery key. It waits like {@link includes}. */
+  find(key: Uint8Array, options: AbortOptions & { waitMs: number }): Promise<Digest | undefined> {
+    const lookUp = async () => {
+      const digest = await this.#counts.find(key)
+      return digest && !this.#isHidden(digest) ? digest : undefined
+    }
+    return this.#whenCounted(lookUp, (digest) => digest !== undefined, options)
+  }
+
+  #isHidden(digest: Digest): boolean {
+    const { blocks } = this.#hidden
+    return blocks.size > 0 && blocks.has(digestKey(digest))
+  }
+
+  /** Repeats a lookup after each round of counting, until its result is final or the time is up. */
+  async #whenCounted<T>(
+    lookUp: () => Promise<T>,
+    isComplete: (found: T) => boolean,
+    { waitMs, signal }: AbortOptions & { waitMs: number },
+  ): Promise<T> {
     const deadline = performance.now() + waitMs
     while (true) {
       const isSettled = this.#settled === this.#changes
@@ -179,12 +204,9 @@ export class PublicContents {
         ? undefined
         : new Promise<void>((resolve) => this.#waiting.push(resolve))
       const mayBeStale = this.#isStarted && this.#settled < this.#removal
-      const { blocks: hidden } = this.#hidden
-      const found = (await this.#lookUp(digests)).map(
-        (is, i) => is && (hidden.size === 0 || !hidden.has(digestKey(digests[i]!))),
-      )
+      const found = await lookUp()
       const leftMs = deadline - performance.now()
-      if (round === undefined || leftMs <= 0 || (!mayBeStale && found.every(Boolean))) return found
+      if (round === undefined || leftMs <= 0 || (!mayBeStale && isComplete(found))) return found
       if (this.#isDeferred) this.#wake()
       await withDeadline(Math.ceil(leftMs), 'counting', () => round, { signal }).catch(() => {})
       signal?.throwIfAborted()

@@ -29,7 +29,9 @@ import {
   decodeManifest,
   digestKey,
   digestOfKey,
+  digestRangeOf,
   formatCid,
+  hasDiscoveryKey,
   manifestChildren,
 } from '../../content/index.js'
 import { wholePage } from '../../leveldb/index.js'
@@ -44,6 +46,9 @@ export const ROUND_ITEMS_MAX = 256
 const ROUND_MANIFEST_BYTES_MAX = 8 * 1024 * 1024
 const ENTRY_BYTES = 9
 const RECOUNTED_TOGETHER = 512
+
+/** Maximum number of digests with the same prefix that are compared with a discovery key. */
+const SAME_PREFIX_MAX = 64
 
 const ROOT = 1
 const EXPANDED = 2
@@ -385,6 +390,14 @@ export class ReferenceCounts {
   async areReferenced(digests: readonly Digest[]): Promise<boolean[]> {
     const entries = await this.#entries.getMany([...digests])
     return entries.map((entry) => entry !== undefined)
+  }
+
+  /** Returns the referenced digest that has this discovery key. See {@link areReferenced}. */
+  async find(key: Uint8Array): Promise<Digest | undefined> {
+    const digests = await this.#entries
+      .keys({ ...digestRangeOf(key), limit: SAME_PREFIX_MAX })
+      .all()
+    return digests.find((digest) => hasDiscoveryKey(digest, key))
   }
 
   /**

@@ -478,6 +478,18 @@ export class References implements Part {
   }
 
   /**
+   * Returns the digest of the public block that has this discovery key, if there is one. It waits like
+   * {@link arePublic}.
+   */
+  async findPublic(
+    key: Uint8Array,
+    options: AbortOptions & { waitMs: number },
+  ): Promise<Digest | undefined> {
+    await this.expireDue()
+    return this.#public.find(key, options)
+  }
+
+  /**
    * Registers a listener for the blocks that stop being public. That takes effect shortly afterwards.
    *
    * @returns a function that removes the listener

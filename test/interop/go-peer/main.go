@@ -9,6 +9,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -86,17 +87,17 @@ func join(ctx context.Context, h host.Host, bootstrap peer.AddrInfo) *dht.IpfsDH
 
 func get(ctx context.Context, h host.Host, bootstrap peer.AddrInfo, root cid.Cid, path string) {
 	kad := join(ctx, h, bootstrap)
-	provider, found := <-kad.FindProvidersAsync(ctx, root, 1)
+	provider, found := <-kad.FindProvidersAsync(ctx, dhtKey(root), 1)
 	for !found { // The announcement may still be in progress.
 		require(ctx.Err() == nil, "no provider of %s", root)
 		time.Sleep(200 * time.Millisecond)
-		provider, found = <-kad.FindProvidersAsync(ctx, root, 1)
+		provider, found = <-kad.FindProvidersAsync(ctx, dhtKey(root), 1)
 	}
 	check(h.Connect(ctx, provider))
 	s := open(ctx, h, provider.ID, chunkProtocol)
 	defer s.Close()
 
-	file := parse(parse(retrieve(s, 1, [][]byte{root.Bytes()})[0]).bytes(1)) // Manifest.file
+	file := parse(parse(find(s, root.Hash()[2:])).bytes(1)) // Manifest.file
 	require(file.number(1) == 0, "the manifest is not a leaf")
 	chunks := retrieve(s, 2, file.blobs[6])
 	sizes := file.numbers[7]
@@ -108,6 +109,37 @@ func get(ctx context.Context, h host.Host, bootstrap peer.AddrInfo, root cid.Cid
 	require(bytes.Equal(digest(content), file.bytes(2)), "wrong file hash")
 	check(os.WriteFile(path, content, 0o644))
 	fmt.Println(provider.ID)
+}
+
+func discoveryKey(sum []byte) []byte {
+	return slices.Concat(sum[:4], digest(slices.Concat([]byte("dps-discovery-key:"), sum))[4:])
+}
+
+// dhtKey wraps the discovery key in a CID, of which the DHT sends only the multihash.
+func dhtKey(root cid.Cid) cid.Cid {
+	key := discoveryKey(root.Hash()[2:])
+	return cid.NewCidV1(cid.Raw, must(multihash.Encode(key, multihash.SHA2_256)))
+}
+
+func proof(sum []byte, side string, caller, provider peer.ID) []byte {
+	mac := hmac.New(sha256.New, sum)
+	fmt.Fprintf(mac, "dps-proof:%s:%s:%s", side, caller, provider)
+	return mac.Sum(nil)
+}
+
+// find fetches a block without revealing its digest, and checks that the provider knows it.
+func find(s network.Stream, sum []byte) []byte {
+	caller, provider := s.Conn().LocalPeer(), s.Conn().RemotePeer()
+	request := message{}.bytes(1, discoveryKey(sum)).bytes(2, proof(sum, "request", caller, provider)).
+		number(3, maxBodySize)
+	check(writeFrame(s, message{}.number(1, kindRequest).number(2, 1).bytes(3, []byte("find")).
+		number(4, uint64(timeout.Milliseconds())).bytes(7, request), nil))
+	header, body, err := readFrame(s)
+	check(err)
+	require(header.number(1) == kindReply, "the call failed: %q", header.bytes(8))
+	require(hmac.Equal(parse(header.bytes(7)).bytes(1), proof(sum, "reply", caller, provider)), "wrong proof")
+	require(bytes.Equal(digest(body), sum), "the block has the wrong hash")
+	return body
 }
 
 // retrieve fetches and verifies blocks. It pipelines the requests, so that the replies fill yamux's
@@ -137,7 +169,7 @@ func serve(ctx context.Context, h host.Host, bootstrap peer.AddrInfo, path strin
 	blocks := blockStore{}
 	root := blocks.addFile(must(os.ReadFile(path)))
 	h.SetStreamHandler(chunkProtocol, blocks.handle)
-	check(join(ctx, h, bootstrap).Provide(ctx, root, true))
+	check(join(ctx, h, bootstrap).Provide(ctx, dhtKey(root), true))
 	fmt.Println(must(root.StringOfBase(multibase.Base58BTC)))
 	select {}
 }
@@ -178,7 +210,7 @@ func (blocks blockStore) handle(s network.Stream) {
 		if call.number(1) != kindRequest {
 			continue
 		}
-		payload, body, code := blocks.answer(string(call.bytes(3)), parse(call.bytes(7)))
+		payload, body, code := blocks.answer(s.Conn(), string(call.bytes(3)), parse(call.bytes(7)))
 		header := message{}.number(1, kindReply).number(2, call.number(2)).bytes(7, payload)
 		if code != "" {
 			failure := message{}.bytes(1, []byte(code))
@@ -191,8 +223,22 @@ func (blocks blockStore) handle(s network.Stream) {
 }
 
 // answer returns the reply to a call, or an error code.
-func (blocks blockStore) answer(method string, request fields) (payload message, body []byte, code string) {
+func (blocks blockStore) answer(conn network.Conn, method string, request fields) (payload message, body []byte, code string) {
 	switch method {
+	case "find":
+		caller, provider := conn.RemotePeer(), conn.LocalPeer()
+		for text, block := range blocks {
+			sum := []byte(text)
+			if !bytes.Equal(discoveryKey(sum), request.bytes(1)) ||
+				!hmac.Equal(proof(sum, "request", caller, provider), request.bytes(2)) {
+				continue
+			}
+			if uint64(len(block)) <= request.number(3) {
+				body = block
+			}
+			return message{}.bytes(1, proof(sum, "reply", caller, provider)), body, ""
+		}
+		return nil, nil, "NOT_FOUND"
 	case "has":
 		digests := slices.Collect(slices.Chunk(request.bytes(1), sha256.Size))
 		present := make([]byte, (len(digests)+7)/8)
