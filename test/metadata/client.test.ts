@@ -488,6 +488,27 @@ describe('client: leaders', () => {
     expect(other.proposals.filter(({ session }) => session !== 0)).toEqual([])
   })
 
+  test('client: a move that would update too many grants is not proposed', async () => {
+    const group = await new Group().open()
+    const metadata = group.metadata('m1:1')
+    const at = (name: string) => ({ directoryId: 0, names: [name] })
+    const attributes = { mode: 0o755, uid: 0, gid: 0, mtimeNs: 0n }
+    await metadata.execute({ type: 'mkdir', place: at('a'), attributes, parents: false })
+    const token = { user: '', label: '', parent: '', ttlMs: 0, secretHash: new Uint8Array(32) }
+    const ids = Array.from({ length: 125 }, (_, n) => `${n}`.padStart(8, '0'))
+    for (const id of ids) {
+      const paths = Array.from({ length: 64 }, (_, n) => `/a/${id}/${n}/d/e/f/g/h`)
+      await metadata.execute({ type: 'createToken', id, role: 'reader', paths, ...token })
+    }
+    const proposed = group.proposals.length
+    await expect(
+      metadata.execute({ type: 'rename', from: at('a'), to: at('b'), into: false }),
+    ).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' })
+    expect(group.proposals).toHaveLength(proposed)
+    // A removal updates less, because the paths stay the same.
+    await metadata.execute({ type: 'remove', place: at('a'), recursive: true })
+  })
+
   test('client: only a waiting call has a timer', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')

@@ -4,10 +4,12 @@ import { expect, test } from 'vitest'
 import type { Command } from '../../src/metadata/commands/table.js'
 import { type DirectoryId, quotas, readDirectory, statEntry } from '../../src/metadata/index.js'
 import { ENTRIES, PAST_VERSIONS } from '../../src/metadata/namespace/codec.js'
+import { QuotaTransaction } from '../../src/metadata/namespace/commands/quota-transaction.js'
 import { entryDirectoryOf, entryNameOf, numberOfKey } from '../../src/metadata/namespace/keys.js'
 import { DEPTH_MAX } from '../../src/metadata/namespace/limits.js'
 import { DETACHED } from '../../src/metadata/namespace/records.js'
 import { usageOf } from '../../src/metadata/namespace/usage.js'
+import { RecordTransaction, StateTransaction } from '../../src/metadata/state-machine/index.js'
 import { ATTRIBUTES, fileId, NamespaceState, place } from './namespace-support.js'
 
 const FULL = 'RESOURCE_EXHAUSTED'
@@ -277,6 +279,21 @@ test('no command nests folders beyond the depth limit', () => {
     run({ type: 'restore', items: [{ past: versions()[0]!, place: place(path) }], by })
   expect([restoreAt('/a/b/c'), restoreAt('/a/b')]).toEqual([REFUSED, 'OK'])
   expect(move('/top', '/a/top')).toBe('OK')
+})
+
+test('setting a quota reads the ancestors that quotas share only once', () => {
+  let reads = 0
+  // The folders up to 100 form a chain, and the others are at its bottom.
+  const directory = (id: DirectoryId) => {
+    reads++
+    return { parentId: Math.min(id - 1, 100) }
+  }
+  const records = new RecordTransaction(new StateTransaction(new NamespaceState()))
+  const limits = new QuotaTransaction({ records, tree: { directory } } as never)
+  for (let id = 101; id < 150; id++) limits.set(id, 1)
+  reads = 0
+  limits.set(150, 1)
+  expect([reads, limits.isFixed(1), limits.isFixed(150)]).toEqual([150, true, true])
 })
 
 test('an upload cannot hide folders from the depth limit', () => {

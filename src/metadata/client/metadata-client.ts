@@ -65,6 +65,7 @@ import {
   type View,
   WRITABLE_LEVEL,
 } from '../state-machine/index.js'
+import { tooManyGrants } from '../users/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
 import { lostLogError } from './lost-log.js'
 import { explainNoQuorum, type QuorumLoss } from './no-quorum.js'
@@ -377,6 +378,8 @@ export class MetadataClient implements Part, ProposalReceiver {
     if (versionAt(command, this.#level()) === undefined) await this.#catchUpLevel(command, options)
     const level = this.#level()
     const encoded = encodeCommand(command, level)
+    const tooCostly = this.#costError(command)
+    if (tooCostly !== undefined) throw tooCostly
     const deadline = this.#deadline(options)
     try {
       // This loop is deliberately not split into several functions, because every additional
@@ -428,6 +431,19 @@ export class MetadataClient implements Part, ProposalReceiver {
     } finally {
       deadline.clear()
     }
+  }
+
+  /** Returns the error for a command that could exhaust the memory of the members. */
+  #costError(command: Command): DpsError | undefined {
+    const state = this.#replica?.machine
+    try {
+      if (state && command.type === 'rename') return tooManyGrants(state, command.from, command.to)
+      if (state && command.type === 'remove') return tooManyGrants(state, command.place)
+    } catch (error) {
+      // A replica that is being replaced can't be read, but its node can still propose.
+      if (!(error instanceof DpsError)) throw error
+    }
+    return undefined
   }
 
   #level(): number {

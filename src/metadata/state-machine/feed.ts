@@ -7,7 +7,10 @@ import type { AbortOptions } from '../../base/index.js'
  */
 export interface Change {
   readonly kind: 'added' | 'changed' | 'removed' | 'moved'
-  /** The path after the change, or the last path of a removed entry. */
+  /**
+   * The path after the change, or the last path of a removed entry. Until the change is in the
+   * feed, this may be computed on each access.
+   */
   readonly path: string
   /**
    * The previous path, if the entry was moved. The move may have replaced another entry at `path`.
@@ -103,11 +106,14 @@ export class ChangeFeed {
   /** Appends the changes of one command and wakes the readers. */
   add(changes: readonly Change[]): void {
     if (changes.length === 0 || this.#start === undefined) return
-    for (const change of changes) {
+    for (const each of changes) {
+      const change = { ...each }
       this.#changes.push(change)
       this.#bytes += bytesOf(change)
+      if (this.#bytes > this.#bytesMax) this.#forgetOldest(this.#start)
+      // Readers get a reset if part of the command was evicted, so they don't need the rest.
+      if (this.#start.index === change.version) break
     }
-    if (this.#bytes > this.#bytesMax) this.#forgetOldest(this.#start)
     this.#wakeReaders()
   }
 

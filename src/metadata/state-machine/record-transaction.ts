@@ -27,9 +27,11 @@ export class RecordTransaction {
   /** Pending changes to flags (keys without a value): true to set the key, false to delete it. */
   readonly #flags = new Map<KeyText, boolean>()
   /**
-   * Undo callbacks for the current step, to be called in reverse order. Undefined outside a step.
+   * For each slot and flag that the current step has changed, a callback that restores its value
+   * from before the step. Only the first change is recorded, because a step can change the same
+   * records a million times. Undefined outside a step.
    */
-  #undo: (() => void)[] | undefined
+  #undo: Map<object | KeyText, () => void> | undefined
 
   constructor(view: StateTransaction) {
     this.#view = view
@@ -64,8 +66,10 @@ export class RecordTransaction {
 
   /** Sets the record in a slot, or deletes it if `value` is undefined. */
   set<T>(slot: Slot<T>, value: T | undefined): void {
-    const { now, changed } = slot
-    this.#undo?.push(() => Object.assign(slot, { now, changed }))
+    if (this.#undo?.has(slot) === false) {
+      const { now, changed } = slot
+      this.#undo.set(slot, () => Object.assign(slot, { now, changed }))
+    }
     slot.now = value
     slot.changed = true
   }
@@ -75,22 +79,24 @@ export class RecordTransaction {
    * changes, so that listeners are notified.
    */
   flag(key: KeyText, present: boolean): void {
-    const before = this.#flags.get(key)
-    this.#undo?.push(() => {
-      if (before === undefined) this.#flags.delete(key)
-      else this.#flags.set(key, before)
-    })
+    if (this.#undo?.has(key) === false) {
+      const before = this.#flags.get(key)
+      this.#undo.set(key, () => {
+        if (before === undefined) this.#flags.delete(key)
+        else this.#flags.set(key, before)
+      })
+    }
     this.#flags.set(key, present)
   }
 
   /** Runs one step of a command, and rolls back that step's changes if it throws. */
   step<T>(work: () => T): T {
-    const undo: (() => void)[] = []
+    const undo = new Map<object | KeyText, () => void>()
     this.#undo = undo
     try {
       return work()
     } catch (error) {
-      for (const back of undo.reverse()) back()
+      for (const back of undo.values()) back()
       throw error
     } finally {
       this.#undo = undefined

@@ -43,7 +43,7 @@ const HOLDERS = recordCodec('an index of grants', wire.GrantHolders)
  * Number of leading path components that the index distinguishes. It bounds the number of index
  * records per grant. A lookup of a deeper path may return holders that it doesn't affect.
  */
-const INDEXED_DEPTH = 8
+export const INDEXED_DEPTH = 8
 /** Maximum number of suspended grants per holder. Beyond it, the oldest ones are dropped. */
 const SUSPENDED_MAX = 64
 /**
@@ -384,7 +384,8 @@ function excessOf(items: readonly { path: string }[], bytesMax: number): number 
   return 0
 }
 
-function grantsKey(holder: KeyText): KeyText {
+/** Returns the state key of a holder's grants. */
+export function grantsKey(holder: KeyText): KeyText {
   return keyOf(PREFIX.grants, 'h') + holder
 }
 

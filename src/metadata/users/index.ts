@@ -19,6 +19,7 @@ export type {
 export { ACCESS_COMMANDS, retireAuthority } from './commands.js'
 export * from './devices.js'
 export { followChanges } from './follow-changes.js'
+export { tooManyGrants } from './grant-cost.js'
 export { grantsOrPaths, isMissing, readGrants, suspendedGrants } from './grants.js'
 export { checkDeviceName, checkPaths, TOKENS_REMOVED_MAX } from './limits.js'
 export { checkLinkQuota, linkQuota } from './link-quota.js'

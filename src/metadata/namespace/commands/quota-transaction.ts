@@ -73,11 +73,17 @@ export class QuotaTransaction {
       throw stateError('tooManyQuotas', QUOTAS_MAX)
     }
     const folders = limitBytes === 0 ? others : [...others, id]
-    const fixed = folders.flatMap((each) => [...foldersFrom(tree, each)])
+    const fixed = new Set<DirectoryId>()
+    for (const folder of folders) {
+      for (const each of foldersFrom(tree, folder)) {
+        if (fixed.has(each)) break
+        fixed.add(each)
+      }
+    }
     const sorted = (ids: DirectoryId[]) =>
       ids.length === 0 ? undefined : new Set(ids.sort((a, b) => a - b))
     records.set(records.slot(QUOTA_FOLDERS_KEY, QUOTA_FOLDERS), sorted(folders))
-    records.set(records.slot(FIXED_FOLDERS_KEY, QUOTA_FOLDERS), sorted(fixed))
+    records.set(records.slot(FIXED_FOLDERS_KEY, QUOTA_FOLDERS), sorted([...fixed]))
     records.set(records.slot(quotaKey(id), QUOTA), limitBytes === 0 ? undefined : { limitBytes })
   }
 
