@@ -14,6 +14,7 @@
  * const { cid } = await builder.finish(sha256(bytes))
  * for await (const chunk of fileChunks(cid, load, { offset: 0, length: 10 })) …
  */
+export { bucketLayout, bucketsFolderName, flatNameOfKey, namesOfKey } from './bucket-files.js'
 export { DirectoryTreeBuilder, type EmitManifest, FileTreeBuilder } from './builders.js'
 export * from './chunking.js'
 export {
@@ -86,6 +87,7 @@ export {
   bytesOfName,
   compareNames,
   fileNameProblem,
+  fittedName,
   isText,
   localPath,
   nameOfBytes,

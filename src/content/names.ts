@@ -6,8 +6,13 @@
  * as in Python's "surrogateescape". Each name thus has exactly one string form, which converts back
  * to the same bytes.
  */
+
 import { isUtf8 } from 'node:buffer'
+import { hash } from 'node:crypto'
 import { DpsError } from '../base/index.js'
+
+/** Maximum length of a file name on common file systems. */
+const FILE_NAME_BYTES_MAX = 255
 
 // Maximum length of a name in a manifest, in bytes. It exceeds what any file system allows (255
 // bytes or 255 UTF-16 code units), yet a manifest full of the longest names still holds over a
@@ -205,4 +210,13 @@ function isEscape(name: string, at: number): boolean {
 function codeOrder(unit: number): number {
   if (unit < 0xd800) return unit
   return unit < 0xe000 ? unit + 0x2000 : unit - 0x800
+}
+
+/**
+ * Appends `ending` to a name. If the result would be too long for a file name, the name is replaced
+ * by its first 40 characters and its hash.
+ */
+export function fittedName(name: string, ending = ''): string {
+  if (Buffer.byteLength(name + ending) <= FILE_NAME_BYTES_MAX) return name + ending
+  return `${[...name].slice(0, 40).join('')}-${hash('sha256', name, 'hex')}${ending}`
 }

@@ -170,7 +170,9 @@ test('a vault for selected folders gets files moved into them, and reports when 
   expect((await home.restore(`--snapshot ${snapshot}`)).tree).toEqual(tree)
   await home.ok('vault set v --path /files/renamed --path /files/other')
   await home.ok('vault run')
-  expect(Object.keys((await home.restore()).tree)).toHaveLength(3)
+  const last = await home.restore()
+  expect(Object.keys(last.tree)).toHaveLength(3)
+  expect(last.stderr).toContain('this snapshot contains only /files/')
 })
 
 test('objects in S3 buckets are restored, even if their keys are not valid paths', async () => {
@@ -186,6 +188,9 @@ test('objects in S3 buckets are restored, even if their keys are not valid paths
     's3-buckets/photos/c/d': 'c/d',
     's3-buckets/photos/e%2F%2Ff': 'e//f',
   })
+  await home.ok('mkdir /s3-buckets')
+  await home.ok('vault run')
+  expect((await home.restore()).tree).toMatchObject({ 's3-buckets-2/photos/c/d': 'c/d' })
 })
 
 test('a restore neither replaces nor accepts a file with the same size and time', async () => {

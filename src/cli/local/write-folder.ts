@@ -89,6 +89,8 @@ export interface FolderEntry {
   sizeBytes: number
   target: string
   attributes?: FileAttributes
+  /** Why the entry can't be saved, if that is known in advance. */
+  problem?: string | undefined
   /**
    * Returns true if the node knows that the file is unreadable because too few of its holders are
    * online.
@@ -422,7 +424,7 @@ class FolderWriter {
         this.#failure ??= { error: tooManyEntries(this.#maxEntries) }
       if (this.#failure !== undefined) throw this.#failure.error
       const path = [...names, entry.name]
-      const problem = fileNameProblem(entry.name)
+      const problem = entry.problem ?? fileNameProblem(entry.name)
       if (problem === undefined) extra?.noteWanted(entry.name)
       if (problem !== undefined) {
         this.#refuse(path, problem)

@@ -21,7 +21,6 @@
  * single entry skips that entry, whereas a full or failing disk aborts the restore.
  */
 
-import { hash } from 'node:crypto'
 import {
   closeSync,
   constants,
@@ -42,7 +41,15 @@ import {
   writeSparse,
   yieldEvery,
 } from '../../base/index.js'
-import { fileNameProblem, localPath, readableName } from '../../content/index.js'
+import {
+  bucketsFolderName,
+  fileNameProblem,
+  fittedName,
+  flatNameOfKey,
+  localPath,
+  namesOfKey,
+  readableName,
+} from '../../content/index.js'
 import { readTarget } from '../../ingest/index.js'
 import {
   type FileAttributes,
@@ -98,11 +105,6 @@ interface PlannedFile extends Omit<Item, 'entry'> {
   stamp: string | undefined
 }
 
-/**
- * Name of the output subfolder for buckets such as `s3://photos`, which have no path under the
- * root.
- */
-const BUCKETS_FOLDER = 's3-buckets'
 const TURN_ENTRIES = 64
 /**
  * Maximum number of concurrent file commits. The file system can flush concurrent commits together.
@@ -110,7 +112,6 @@ const TURN_ENTRIES = 64
 const COMMITS_AT_ONCE = 64
 const FOLDERS_AT_ONCE = 1000
 const DEPTH_MAX = 99_999
-const NAME_BYTES_MAX = 255
 const UNFINISHED_FLAGS = constants.O_RDWR | (constants.O_NOFOLLOW ?? 0)
 const CREATING_FLAGS = UNFINISHED_FLAGS | constants.O_CREAT | constants.O_EXCL
 /**
@@ -151,6 +152,7 @@ export class SavedFilesWriter {
   readonly #turn = yieldEvery(TURN_ENTRIES)
   readonly #incomplete: string[] = []
   readonly #leftOut: string[] = []
+  #bucketsFolder = ''
   #files = 0
   #writtenBytes = 0
   #resumedFiles = 0
@@ -177,13 +179,14 @@ export class SavedFilesWriter {
    */
   async write(paths: readonly string[], { allowsAnyLink = false } = {}): Promise<void> {
     const tops = paths.map((path) => ({ path, entry: this.#source.stat(path) }))
+    this.#bucketsFolder = await bucketsFolderName((name) => this.#exists(`/${name}`))
     if (paths.includes('/')) this.#totalBytes = this.#source.sizeBytes
     this.#context.progress.start('writing')
     await mkdir(localPath(this.#out), { mode: NEW_FOLDER_MODE, recursive: true }).catch((error) => {
       throw localError(this.#out, error)
     })
     for (const { path, entry } of tops) {
-      const item = { entry, path, names: localNames(path), orphan: {} }
+      const item = { entry, path, names: this.#localNames(path), orphan: {} }
       await this.#guarded(item, () => (path === '/' ? this.#children(item) : this.#entry(item)))
     }
     await this.#writePlanned()
@@ -206,6 +209,24 @@ export class SavedFilesWriter {
     await syncFolder(dirname(this.#out))
   }
 
+  #exists(path: string): boolean {
+    try {
+      this.#source.stat(path)
+      return true
+    } catch {
+      // An entry whose record is unreadable can't be restored, so it doesn't need its name.
+      return false
+    }
+  }
+
+  /** Maps a cluster path to local path components. */
+  #localNames(path: string): string[] {
+    const [first = '', key] = namesOfPath(path)
+    const bucket = nameOfS3Bucket(first)
+    if (bucket === undefined) return namesOfPath(path)
+    return [this.#bucketsFolder, bucket, ...(key === undefined ? [] : namesOfKey(key))]
+  }
+
   /**
    * Restores the entries of a folder. Files come before subfolders, because a vault packs their
    * manifests in that order.
@@ -225,10 +246,10 @@ export class SavedFilesWriter {
       const own = isTop ? entry.name : `${path === '/' ? '' : path}/${entry.name}`
       const item: Item = { entry, path: own, names: [...names, entry.name] }
       if (isTop || isBucket) {
-        item.names = localNames(own)
+        item.names = this.#localNames(own)
         // A bucket can contain both `a` and `a/b`, which a file system can't, so provide a fallback
         // name.
-        item.orphan = { otherNames: [...names, flatName(entry.name)] }
+        item.orphan = { otherNames: [...names, flatNameOfKey(entry.name)] }
       }
       if (entry.kind !== 'directory') await this.#guarded(item, () => this.#entry(item, isNew))
       else if (!isUploadPath(own) && !this.#source.excludedPaths.includes(own)) folders.push(item)
@@ -619,39 +640,11 @@ function disturbed(): DpsError {
 }
 
 /**
- * Maps a cluster path to local path components. Slashes in an S3 key become folders, unless that
- * would produce invalid names, as in `a//b`.
- */
-function localNames(path: string): string[] {
-  const [first = '', key] = namesOfPath(path)
-  const bucket = nameOfS3Bucket(first)
-  if (bucket === undefined) return namesOfPath(path)
-  const names = key?.split('/') ?? []
-  const isPossible = names.every(
-    (name) => name !== '' && fileNameProblem(name) === undefined && fitted(name) === name,
-  )
-  return [BUCKETS_FOLDER, bucket, ...(isPossible ? names : [flatName(key!)])]
-}
-
-function flatName(key: string): string {
-  return fitted(encodeURIComponent(key).replace(/^\./, '%2E'))
-}
-
-/**
  * Returns the temporary path for an incomplete file. An existing file with this name is assumed to
  * be from an earlier run and is overwritten, so the suffix must be one that no other program uses.
  */
 function unfinishedPath(path: string): string {
-  return join(dirname(path), fitted(basename(path), '.dps-incomplete'))
-}
-
-/**
- * Appends `ending` to a name. If the result would be too long for a file name, the name is replaced
- * by its first 40 characters and its hash.
- */
-function fitted(name: string, ending = ''): string {
-  if (Buffer.byteLength(name + ending) <= NAME_BYTES_MAX) return name + ending
-  return `${[...name].slice(0, 40).join('')}-${hash('sha256', name, 'hex')}${ending}`
+  return join(dirname(path), fittedName(basename(path), '.dps-incomplete'))
 }
 
 /**

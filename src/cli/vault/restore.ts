@@ -126,6 +126,8 @@ export const vaultRestore: CliCommand = async (context, [place, given = []], opt
     // the user can.
     if (context.json) context.value({ event: 'snapshot', ...snapshotJson(snapshot) })
     else context.line(`restoring snapshot ${snapshot.id} from ${localTime(snapshot.block.timeMs)}`)
+    if (wanted.length === 0 && !snapshot.paths.includes('/'))
+      context.noteAsIs(`this snapshot contains only ${shown(snapshot.paths.join(', '))}`)
     if (snapshot.excludedPaths !== undefined)
       context.noteAsIs(`this snapshot excludes ${shown(snapshot.excludedPaths.join(', '))}`)
     const whole = vault.snapshots.findLast(

@@ -1,8 +1,8 @@
 /** Streams a folder of the namespace as a zip archive, which is generated on the fly. */
 
 import { DpsError, readAhead, toDpsError } from '../../base/index.js'
-import { MAX_CHUNK_BYTES } from '../../content/index.js'
-import { joinPath } from '../../metadata/index.js'
+import { bucketLayout, bucketsFolderName, MAX_CHUNK_BYTES } from '../../content/index.js'
+import { joinPath, nameOfS3Bucket } from '../../metadata/index.js'
 import type { ApiCall } from '../api/api-call.js'
 import { ResponseWriter } from '../http/body.js'
 import type { HttpCall } from '../http/http.js'
@@ -38,13 +38,13 @@ export interface FolderZip {
 /**
  * Streams a folder, or selected entries of it, as a zip archive. Files that are deleted while it
  * streams are skipped. On any other error the connection is closed, so that the client notices that
- * the archive is incomplete.
+ * the archive is incomplete. The archive of the root includes the S3 buckets, except for guests.
  */
 export async function sendFolderZip(
   namespace: Pick<NamespaceFiles, 'stat' | 'list' | 'open'>,
   http: HttpCall,
   { path, names }: FolderZip,
-  { options, memory }: ApiCall,
+  { options, memory, principal }: ApiCall,
 ): Promise<void> {
   const { request, response } = http
   const folder = await namespace.stat(path, options)
@@ -118,14 +118,29 @@ export async function sendFolderZip(
     above: string,
   ): AsyncGenerator<Member> {
     for await (const info of infos) {
-      // Some unzip tools treat a backslash as a path separator, and could then write files outside
-      // the target folder.
-      const name = above + info.name.replaceAll('\\', '_')
+      const name = above + safeName(info.name)
       if (info.kind !== 'directory') yield { info, name }
       else {
         const inside = info.name === '' ? '' : `${name}/`
         if (inside !== '') yield { info, name: inside }
         yield* members(entriesOf(info.path), inside)
+        if (info.path === '/' && principal.verbs.has('read')) yield* bucketMembers()
+      }
+    }
+  }
+
+  async function* bucketMembers(): AsyncGenerator<Member> {
+    let top: string | undefined
+    for await (const page of namespace.list('/', { ...options, buckets: true })) {
+      for (const info of page) {
+        const bucket = nameOfS3Bucket(info.name)
+        if (bucket === undefined) continue
+        top ??= await bucketsFolderName(exists)
+        const inside = `${top}/${bucket}/`
+        yield { info, name: inside }
+        const namesOf = bucketLayout()
+        for await (const object of entriesOf(info.path))
+          yield { info: object, name: inside + safeName(namesOf(object.name).join('/')) }
       }
     }
   }
@@ -144,6 +159,12 @@ export async function sendFolderZip(
       (error) => toDpsError(error).code === 'NOT_FOUND',
     )
 
+  const exists = (name: string) =>
+    namespace.stat(`/${name}`, options).then(
+      () => true,
+      (error) => (toDpsError(error).code === 'NOT_FOUND' ? false : Promise.reject(error)),
+    )
+
   const all = members(names.length === 0 ? [folder] : chosen, '')
   const weightOf = ({ info }: Member) =>
     Math.max(ENTRY_BYTES_MIN, isSmallFile(info) ? info.sizeBytes : 0)
@@ -151,6 +172,14 @@ export async function sendFolderZip(
     await add(member)
   for (const piece of zip.finish()) await write(piece)
   response.end()
+}
+
+/**
+ * Replaces backslashes, because some unzip tools treat them as path separators, and could then write
+ * files outside the target folder.
+ */
+function safeName(name: string): string {
+  return name.replaceAll('\\', '_')
 }
 
 function isSmallFile({ kind, sizeBytes }: PathInfo): boolean {

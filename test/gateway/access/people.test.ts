@@ -293,7 +293,6 @@ test('commands list the buckets of S3 clients, and never mistake one for a folde
   expect((await run('restore /tail')).code).toBe(0)
   expect((await run('stat /tail')).stdout).toContain('directory')
   expect((await run('sync add app s3://app', { cwd })).stderr).toContain('sync requires a folder')
-  expect((await run('get / -o all', { cwd })).stderr).toContain('skipped the bucket s3://app')
   await s3.send('PUT', '/logs/a/b', { body: 'new' })
   expect((await run('ls s3://logs')).stdout).toBe('a/b')
   expect((await run('put - s3://logs/c', { stdin })).stderr).toContain('use an S3 client')
