@@ -23,8 +23,8 @@ export const BODY_BYTES_HEADER = 'dps-content-length'
 export const VERSION_HEADER = 'dps-version'
 /**
  * Request header that controls stale reads, which the node serves from its local replica while
- * there is no quorum. The value is `accept` or `refuse`. By default, file routes and WebDAV accept
- * stale reads and API methods refuse them.
+ * there is no quorum. The value is `accept` or `refuse`. Without it, only the web app's requests
+ * for files get stale reads, unless `api.stale_reads` is on.
  */
 export const STALE_READS_HEADER = 'dps-stale-reads'
 

@@ -256,6 +256,12 @@ const TABLE: Table = {
       fallback: '',
       shape: text.key,
     },
+    staleReads: {
+      key: 'api.stale_reads',
+      doc: 'When there is no quorum, let WebDAV clients, HTTP downloads, mounts and `get --force` read from this node’s replica, which may be out of date. If false, they get an error. A mount reads this setting when it starts.',
+      fallback: false,
+      shape: boolean,
+    },
     staleReadsMs: {
       key: 'api.stale_reads_for',
       doc: 'How long a node without a quorum continues to serve reads to users, tokens and S3 keys. During this time it can’t learn of revoked permissions. The node’s owner can always read.',

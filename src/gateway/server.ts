@@ -260,7 +260,7 @@ export interface ApiServerInit extends SendersInit {
    *
    * @default all reads are linearizable
    */
-  staleReads?: StaleReadLimits & { isForS3: boolean }
+  staleReads?: StaleReadLimits & { isForS3: boolean; isForPrograms: boolean }
   /**
    * Origins of web pages that may call the API.
    *
@@ -518,9 +518,10 @@ export class ApiServer implements Part {
       timelines,
     })
     const serving = { access: this.#access, runner: this.#runner, senders, connections }
+    const httpInit = { ...this.#connectionInit, isStaleForPrograms: init.staleReads?.isForPrograms }
     const forLinks = new HttpServer(
       { ...serving, routes: linksOnlyRoutes(guests, init.webDir) },
-      this.#connectionInit,
+      httpInit,
     )
     const forAll = new HttpServer(
       {
@@ -564,7 +565,7 @@ export class ApiServer implements Part {
           s3,
         ),
       },
-      this.#connectionInit,
+      httpInit,
     )
     const listening = {
       ...this.#connectionInit,

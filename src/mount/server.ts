@@ -309,9 +309,13 @@ function agreeOn({ minor, maxReadahead, features }: Extract<Operation, { operati
   })
 }
 
+/**
+ * Returns the mounted folder. Starting a mount needs no quorum, because programs would otherwise
+ * find an empty folder after a boot. The `mount` command has just brought the replica up to date.
+ */
 async function rootOf(link: NodeLink, { path, height }: Pick<MountServerInit, 'path' | 'height'>) {
   const { entry } = await link.call((client, options) =>
-    client.namespace.statPath({ path, at: height, stale: height > 0 }, options),
+    client.namespace.statPath({ path, at: height, stale: true }, options),
   )
   if (entry?.kind === 'directory') return entry
   throw new DpsError('FAILED_PRECONDITION', `${path} is not a folder`)
@@ -322,9 +326,12 @@ async function rootOf(link: NodeLink, { path, height }: Pick<MountServerInit, 'p
  * the entry isn't hidden.
  */
 async function historyOf(tree: Tree, link: NodeLink, path: string) {
-  const isTaken = await tree.lookUp(tree.inodes.root, HISTORY_NAME).then(
-    () => true,
-    () => false,
-  )
+  const request = { path: `${path === '/' ? '' : path}/${HISTORY_NAME}`, stale: true }
+  const isTaken = await link
+    .call(({ namespace }, options) => namespace.statPath(request, options))
+    .then(
+      () => true,
+      () => false,
+    )
   return isTaken ? undefined : new HistoryFolder(tree, link, path)
 }

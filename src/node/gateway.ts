@@ -298,6 +298,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
         usersMs: settings.api.staleReadsMs,
         guestsMs: settings.api.guestStaleReadsMs,
         isForS3: settings.s3.staleReads,
+        isForPrograms: settings.api.staleReads,
       },
       publicUrl: URL.parse(settings.api.publicUrl)?.origin,
       trustedProxies: settings.api.trustedProxies,

@@ -128,6 +128,8 @@ export interface NodeSettings {
     /** The shared key, as 64 hexadecimal digits. */
     sharedKey: string
     allowedOrigins: string[]
+    /** Whether programs, which can't see a warning, may read without a quorum. */
+    staleReads: boolean
     /** How long a node without a quorum keeps serving reads to users, tokens and S3 keys. */
     staleReadsMs: number
     /** How long a node without a quorum keeps serving reads to guests with a link. */

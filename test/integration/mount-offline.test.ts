@@ -10,11 +10,13 @@ import { spawnNode } from '../support/processes.js'
 import { eventually } from '../support/temp.js'
 
 test.skipIf(noMountReason !== undefined)(
-  `mount (${noMountReason ?? 'offline'}): files stay readable without a quorum`,
+  `mount (${noMountReason ?? 'offline'}): without a quorum, programs get an error unless a setting allows stale reads`,
   async () => {
     const [a, b] = await Promise.all([spawnNode(), spawnNode()])
     const token = (await a.ok(['cluster', 'invite'])).stdout.trim()
     await b.ok(['cluster', 'join', '--full-time', token])
+    const refusing = await mountNode(a, '--timeout', '1s')
+    await a.ok(['config', 'set', 'api.stale_reads', 'true'])
     const folder = await mountNode(a, '--timeout', '1s')
     writeFileSync(join(folder, 'text'), 'still here')
     await eventually('the file is committed', async () => {
@@ -30,5 +32,14 @@ test.skipIf(noMountReason !== undefined)(
     expect(stdout).toBe('text\nstill here')
     expect(Date.parse((await staleSince()).stdout.trim())).toBeLessThan(Date.now())
     await expect(run('echo new > other')).rejects.toThrow(/I\/O error|Input\/output error/)
+
+    await a.ok(['config', 'set', 'api.stale_reads', 'false'])
+    // A mount that starts now must not leave an empty folder for programs to find.
+    const late = await mountNode(a, '--timeout', '1s')
+    await Promise.all(
+      [`cat ${refusing}/text`, `ls ${late}`].map((command) =>
+        expect(run(command)).rejects.toThrow(/I\/O error|Input\/output error/),
+      ),
+    )
   },
 )

@@ -3,6 +3,7 @@
  * What a node serves while it has no quorum, and which clusters keep theirs while a laptop is
  * closed.
  */
+import { readFileSync, writeFileSync } from 'node:fs'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { READING_COMMANDS } from '../../src/cli/program/reading.js'
 import { connect } from '../../src/index.js'
@@ -14,6 +15,8 @@ import { eventually } from '../support/temp.js'
 const FAST = { 'raft.election_timeout': 300 }
 const HOUR_MS = 3_600_000
 const SINCE = 'dps-stale-since'
+/** What a browser adds to the requests of the web app. */
+const FROM_PAGE = { 'sec-fetch-site': 'same-origin' }
 
 afterEach(() => vi.useRealTimers())
 
@@ -29,7 +32,7 @@ async function put(peer: LocalPeer, path: string, body: string): Promise<void> {
 
 const run = ({ dataDir }: LocalPeer, ...args: string[]) => cli([...args, '--data-dir', dataDir])
 
-test('without a quorum, a node serves stale reads to users, reports their age, and fails consistent reads', async () => {
+test('without a quorum, a node serves stale reads to people, reports their age, and refuses programs', async () => {
   const startMs = Date.now()
   const [first, other] = (await startPeers(2, FAST)) as [LocalPeer, LocalPeer]
   let peer = first
@@ -56,12 +59,12 @@ test('without a quorum, a node serves stale reads to users, reports their age, a
     expect(sinceMs, path).toBeLessThanOrEqual(cutMs)
   }
   // This one is under way when the node notices that it is alone.
-  await expectStale('/v1/files/docs/a.txt', 'hello')
-  await expectStale('/v1/files/docs?zip=true', 'a.txt')
-  await expectStale('/dav/docs/a.txt', 'hello', { token })
-  await expectStale('/dav/docs/', 'a.txt', { token, method: 'PROPFIND', headers: { depth: '1' } })
-  await expectStale(`/v1/share/${link}`, 'a.txt')
-  await expectStale(`/v1/shared/${link}/a.txt`, 'hello')
+  await expectStale('/v1/files/docs/a.txt', 'hello', { headers: FROM_PAGE })
+  await expectStale('/v1/files/docs?zip=true', 'a.txt', { headers: FROM_PAGE })
+  await expectStale(`/v1/share/${link}`, 'a.txt', { headers: FROM_PAGE })
+  await expectStale(`/v1/shared/${link}/a.txt`, 'hello', { headers: FROM_PAGE })
+  const accept = { 'dps-stale-reads': 'accept' }
+  await expectStale('/dav/docs/a.txt', 'hello', { token, headers: accept })
   // Another node may have created this link.
   expect((await send(peer, unknownLink)).status).toBe(503)
 
@@ -101,6 +104,17 @@ test('without a quorum, a node serves stale reads to users, reports their age, a
   const { stderr } = await run(peer, 'stat', '/docs/a.txt', '--json')
   expect(Date.parse(JSON.parse(stderr).staleSince)).toBeLessThanOrEqual(cutMs)
 
+  const copy = `${peer.dataDir}/got/a.txt`
+  writeFileSync(copy, 'newer')
+  const mirror = ['get', '/docs', '-o', `${peer.dataDir}/got`, '--force']
+  expect(await run(peer, ...mirror)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('add --stale'),
+  })
+  expect(readFileSync(copy, 'utf8')).toBe('newer')
+  expect(await run(peer, ...mirror, '--stale')).toMatchObject({ code: 0 })
+  expect(readFileSync(copy, 'utf8')).toBe('hello')
+
   const accepting = await connect({ dataDir: peer.dataDir, onStale: () => {} })
   const { handle } = await accepting.edit.openRead({ client: 'test', path: '/docs/a.txt' })
   const lock = { handle, owner: 'me', isExclusive: true }
@@ -111,7 +125,6 @@ test('without a quorum, a node serves stale reads to users, reports their age, a
     )
   const statusOf = async (answer: Promise<{ status: number }>) => (await answer).status
   const firstOf = (pages: AsyncIterable<unknown>) => pages[Symbol.asyncIterator]().next()
-  const accept = { 'dps-stale-reads': 'accept' }
   const refuse = { 'dps-stale-reads': 'refuse' }
   const json = { 'content-type': 'application/json' }
   const [codes, statuses] = await Promise.all([
@@ -145,9 +158,12 @@ test('without a quorum, a node serves stale reads to users, reports their age, a
           token,
           headers: { depth: '1' },
         }),
-        send(peer, '/dav/docs/', { method: 'PROPFIND', token, headers: { ...refuse, depth: '1' } }),
-        send(peer, '/dav/docs/a.txt', { token, headers: refuse }),
-        send(peer, '/v1/files/docs/a.txt', { headers: refuse }),
+        send(peer, '/dav/docs/', { method: 'PROPFIND', token, headers: { depth: '1' } }),
+        send(peer, '/dav/docs/a.txt', { token }),
+        send(peer, '/v1/files/docs/a.txt'),
+        send(peer, '/v1/files/docs?zip=true', { token }),
+        fetch(`${peer.node.api.url}/v1/shared/${link}/a.txt`),
+        send(peer, '/v1/files/docs/a.txt', { headers: { ...FROM_PAGE, ...refuse } }),
       ].map(statusOf),
     ),
   ])
@@ -160,7 +176,9 @@ test('without a quorum, a node serves stale reads to users, reports their age, a
     stdout: 'hello',
     stderr: expect.stringContaining('may be out of date: the node is not running'),
   })
-  peer = await startPeer('n0', { ...FAST, 's3.stale_reads': true }, peer.dataDir)
+  const allowing = { 's3.stale_reads': true, 'api.stale_reads': true }
+  peer = await startPeer('n0', { ...FAST, ...allowing }, peer.dataDir)
+  await expectStale('/dav/docs/', 'a.txt', { token, method: 'PROPFIND', headers: { depth: '1' } })
   await expectStale('/v1/files/docs/a.txt', 'hello')
   const object = await s3().send('GET', '/docs/a.txt')
   expect([object.text, object.headers.has(SINCE)]).toEqual(['hello', true])

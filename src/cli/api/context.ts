@@ -449,6 +449,11 @@ export class CommandContext {
     return this.#acceptsStale ? (since) => this.#sayStale(since, offline) : undefined
   }
 
+  /** Whether the command has received a stale response, and has warned about it. */
+  get hasReadStale(): boolean {
+    return this.#saidStale
+  }
+
   #sayStale(since: string, offline: boolean): void {
     if (this.#saidStale) return
     this.#saidStale = true

@@ -79,6 +79,7 @@ async function saveWithNode(
   const { name } = source
   const wanted =
     output === '-' ? '' : (savedAt ?? (await wantedPlace(context.io.cwd, name, options)))
+  if (force && typeof target === 'string' && wanted !== '') refuseRollback(context, wanted, options)
   if (source.kind === 'directory') {
     if (output === '-')
       throw usageError(`${source.path} is a folder`, 'specify an output folder: -o OUT')
@@ -204,6 +205,18 @@ async function saveWithNode(
 }
 
 /**
+ * Refuses to overwrite a local copy from a stale replica, because the copy may be the newer one and
+ * the warning would come too late.
+ */
+function refuseRollback(context: CommandContext, path: string, { stale, at }: Options): void {
+  const isWanted = stale === true || at !== undefined || context.settings.api.staleReads
+  if (!context.hasReadStale || isWanted || statOf(path) === undefined) return
+  throw new DpsError('UNAVAILABLE', 'nothing was overwritten, because your copy may be newer', {
+    hint: 'start the machines that are offline, or save to a new place with -o. To overwrite anyway, add --stale',
+  })
+}
+
+/**
  * Updates an earlier download from a ticket. The node is asked only for the byte ranges that the local
  * files don't have, because it may not have cached the earlier version.
  */
@@ -291,7 +304,8 @@ async function sourceOf(
   const found = await entryAt(client, target, { ...state, signal })
   const { kind, path, name, cid, mode, mtimeNs, ...entry } = found
   const attributes = { mode, mtimeNs }
-  if (kind === 'directory') return { kind, path, name, state, attributes }
+  if (kind === 'directory')
+    return { kind, path, name: name.replace(/^s3:\/\//, ''), state, attributes }
   if (kind === 'symlink') throw isSymlink({ path, target: entry.target })
   await checkKept(client, path, { ...state, signal })
   const source = { ref: cid, name, attributes }

@@ -225,7 +225,8 @@ async function serve(context: CommandContext, options: Options): Promise<void> {
       loggedSince = since
       err.line(`${new Date().toISOString()} no quorum: changes made since ${since} may be missing`)
     }
-    const reads = given.isStrict ? {} : { onStale }
+    // The programs that use a mount can't see that its data is out of date.
+    const reads = settings.api.staleReads && !given.isStrict ? { onStale } : {}
     if (connectDevice !== undefined) return await mounts.admitNode(await connectDevice(reads))
     const found = readApiFile(settings.dataDir)
     if (!found || !isAlive(found.pid)) return undefined

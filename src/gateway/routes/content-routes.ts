@@ -44,6 +44,7 @@ export function contentRoutes(components: ContentRoutesComponents): Route[] {
       method: 'GET',
       path: `${PREFIX}/*`,
       name: 'Http/download',
+      staleReads: 'always',
       verb: 'read',
       handler: (http, call) => download(components, http, call),
     },

@@ -46,6 +46,11 @@ export interface HttpServerInit {
    * doesn't set its own.
    */
   unaryTimeoutMs: number
+  /**
+   * Whether programs get the stale reads that are otherwise only for people.
+   * @default false
+   */
+  isStaleForPrograms?: boolean | undefined
 }
 
 /** Time that a client has to read an error response before it is disconnected. */
@@ -92,7 +97,7 @@ export class HttpServer {
       from: sender.address,
       audit: route.audit,
       isSafe: route.isSafe ?? ['GET', 'HEAD'].includes(request.method ?? ''),
-      reportStale: acceptsStale(route, request)
+      reportStale: acceptsStale(route, request, this.#init)
         ? (sinceMs) => markStale(response, sinceMs)
         : undefined,
       requestId: request.headers[REQUEST_ID_HEADER],
@@ -184,10 +189,18 @@ function noteArrivals(request: Readable, memory: CallMemory): void {
   )
 }
 
-function acceptsStale({ staleReads = 'default' }: Route, { headers }: HttpRequest): boolean {
+function acceptsStale(
+  { staleReads = 'for-people', authenticate }: Route,
+  { headers }: HttpRequest,
+  { isStaleForPrograms = false }: HttpServerInit,
+): boolean {
   const wish = headers[STALE_READS_HEADER]
-  if (wish === undefined) return staleReads === 'default'
-  return wish === 'accept' && staleReads !== 'never'
+  if (wish !== undefined) return wish === 'accept' && staleReads !== 'never'
+  if (staleReads !== 'for-people') return staleReads === 'always'
+  // A page can't add the header to its images and downloads. They are recognised by what the
+  // browser reports, or by relying on a session, because some browsers report nothing.
+  const needsSession = authenticate === undefined && headers.authorization === undefined
+  return isStaleForPrograms || needsSession || headers['sec-fetch-site'] === 'same-origin'
 }
 
 function markStale(response: HttpResponse, sinceMs: number): void {

@@ -38,6 +38,7 @@ export function ipfsRoutes(ipfs: IpfsControl | undefined, transfer: ByteTransfer
       method: 'GET',
       path: `${PREFIX}/*`,
       name: 'Http/ipfs',
+      staleReads: 'always',
       verb: 'probe',
       authenticate: async () => IPFS_READER,
       handler: async (http, call) => {

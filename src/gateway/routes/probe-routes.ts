@@ -24,6 +24,7 @@ export function probeRoutes({ node, metrics }: ProbeRoutesComponents): Route[] {
     name: `Http/${name}`,
     verb: 'probe',
     hasDeadline: true,
+    staleReads: 'always',
     handler,
   })
   // These routes respond immediately and bypass admission control, so that an unauthenticated

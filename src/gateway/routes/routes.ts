@@ -55,12 +55,12 @@ export interface Route {
   readonly isSafe?: boolean
   readonly audit?: AuditKind | undefined
   /**
-   * Whether a read may be served from this node's replica while there is no quorum. `default`
-   * allows it unless the request opts out with a header, and `on-request` allows it only if the
-   * request opts in.
-   * @default 'default'
+   * Whether a read may be served from this node's replica while there is no quorum. Unless this is
+   * `never`, a request can opt in or out with a header. Without that header, `always` allows it,
+   * `on-request` doesn't, and `for-people` allows it only for the web app, which shows a warning.
+   * @default 'for-people'
    */
-  readonly staleReads?: 'default' | 'on-request' | 'never'
+  readonly staleReads?: 'always' | 'for-people' | 'on-request' | 'never'
   /** Handles the request. Any error that it throws is sent to the client. */
   handler(http: HttpCall, call: ApiCall): Promise<void>
   /**

@@ -191,7 +191,7 @@ export class S3Api {
       asksForBody: true,
       requestBytes,
       answerBytes,
-      staleReads: this.#allowsStaleReads ? 'default' : 'never',
+      staleReads: this.#allowsStaleReads ? 'always' : 'never',
       authenticate: async (http) => {
         if (verb === 'probe') return NOBODY
         if (!signed.headers.authorization && !isSigned(signed)) {
