@@ -209,7 +209,7 @@ describe.each(fixtureNames('cluster'))('format: %s', (name) => {
       stderr: expect.stringContaining('the overflow vault again'),
     })
     expect(await driveTree(home.peer.client, '/files')).toEqual(facts.tree)
-    await checkBuckets(new S3Client(await home.peer.client.s3.createKey({})), facts)
+    await checkBuckets(new S3Client(await home.peer.client.s3.createKey({ path: '/' })), facts)
     expect(await home.ok('user ls')).toContain('mira')
 
     await home.ok('vault take-over v')

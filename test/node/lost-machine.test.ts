@@ -108,7 +108,7 @@ test("removing a node revokes its owner's access, but other users keep theirs", 
   const ofOwner = await w.client.access.createToken({ role: 'admin' })
   const link = await w.client.access.createToken({ share: 'view', paths: ['/'] })
   const ofA = await a.client.access.createToken({ role: 'admin' })
-  const child = await clientOf(a, ofOwner.secret).access.createToken({})
+  const child = await clientOf(a, ofOwner.secret).access.createToken({ role: 'admin' })
   const [keyOfW, keyOfA] = [
     await w.client.s3.createKey({ path: '/' }),
     await a.client.s3.createKey({ path: '/' }),

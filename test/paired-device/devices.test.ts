@@ -246,7 +246,7 @@ test('device and node problems are shown only to admins, and persist across a re
   expect(await (await get('/metrics', node.api.token)).text()).toContain(
     'dps_devices_needing_attention{reason="asking"} 1',
   )
-  const { secret } = await client.access.createToken({ role: 'reader' })
+  const { secret } = await client.access.createToken({ role: 'reader', paths: ['/'] })
   for (const path of ['/health', '/admin/summary']) {
     expect(await (await get(path, node.api.token)).text()).toContain('of-mira')
     expect(await (await get(path, secret)).text()).not.toContain('of-mira')

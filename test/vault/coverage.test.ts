@@ -39,7 +39,7 @@ test('each record type is backed up or listed as not covered, and the docs inclu
 const VERSIONING = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
 
 async function s3Of({ peer }: Home) {
-  const client = new S3Client(await peer.client.s3.createKey({}))
+  const client = new S3Client(await peer.client.s3.createKey({ path: '/' }))
   /** @returns the address of the new version */
   const put = async (path: string, body: string, headers = {}) => {
     const answer = await client.send('PUT', path, { body, headers })

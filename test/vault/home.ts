@@ -18,7 +18,7 @@ export function folderPlace(): Place {
 
 /** A bucket of another dps-node. */
 export async function bucketAt({ client }: LocalPeer): Promise<Place> {
-  const { id, secret, endpoint } = await client.s3.createKey({})
+  const { id, secret, endpoint } = await client.s3.createKey({ path: '/' })
   const env = { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_ENDPOINT_URL: endpoint }
   return { location: 's3://friends/home', env }
 }
