@@ -43,7 +43,7 @@ test('node API: two nodes connect, see each other, find content and disconnect',
   expect(status).toMatchObject({ peerId: a.node.peerId, online: true, peers: 1 })
   expect(status.health).toMatchObject({ ok: true })
 
-  const pings = await collect(a.client.node.ping({ peer: 'b', count: 2 }))
+  const pings = await collect(a.client.node.ping({ peer: peerId, count: 2 }))
   expect(pings.map(({ seq, error }) => [seq, error])).toEqual([
     [1, ''],
     [2, ''],
@@ -61,7 +61,7 @@ test('node API: two nodes connect, see each other, find content and disconnect',
   const { json } = await a.client.node.diagnose({})
   expect(JSON.parse(json)).toBeTypeOf('object')
   expect(json).not.toContain(a.node.api.token)
-  expect(await a.client.node.swarmDisconnect({ peer: 'b' })).toMatchObject({ peerId })
+  expect(await a.client.node.swarmDisconnect({ peer: peerId })).toMatchObject({ peerId })
   expect((await a.client.node.swarmPeers({})).peers).toEqual([])
 
   await b.node.stop()

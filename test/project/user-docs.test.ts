@@ -126,6 +126,6 @@ test('user docs: the commands, options and settings that they mention exist, eve
     codeOf(page).flatMap((code) => unknown(code).map((word) => `${page}: ${word} in ${code}`)),
   )
   expect(wrong).toEqual([])
-  const mistakes = ['vault backup', 'user add mira --folder /a', 'api.stale_reads']
-  expect(mistakes.flatMap(unknown)).toEqual(['backup', '--folder', 'api.stale_reads'])
+  const mistakes = ['vault backup', 'user add mira --folder /a', 'api.stale_read']
+  expect(mistakes.flatMap(unknown)).toEqual(['backup', '--folder', 'api.stale_read'])
 })
