@@ -184,6 +184,12 @@ export interface UploadOptions extends TransferOptions<PublishEvent> {
    */
   replicate?: number
   /**
+   * The ids of up to 20 peers that may keep the copies, besides those in the settings
+   * `exchange.friends` and `exchange.allow`.
+   * @default the ones that were named for the same content or label before
+   */
+  friends?: string[]
+  /**
    * Time, in milliseconds, after which the pin expires.
    * @default never
    */

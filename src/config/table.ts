@@ -428,7 +428,13 @@ const TABLE: Table = {
   exchange: {
     allow: {
       key: 'exchange.allow',
-      doc: 'IDs of the peers that are allowed to store chunks on this node, and whose publications it keeps copies of.',
+      doc: 'IDs of the peers that are allowed to store chunks on this node, and whose publications it keeps copies of. They are also offered copies of its own.',
+      fallback: [],
+      shape: list(text.peerId),
+    },
+    friends: {
+      key: 'exchange.friends',
+      doc: "IDs of other peers that are offered copies of this node's publications, and can therefore read them. This node stores nothing for them.",
       fallback: [],
       shape: list(text.peerId),
     },

@@ -554,6 +554,7 @@ export interface NodeControl {
 /** A name to resolve. See the message `ResolveNameRequest` for the meaning of the fields. */
 export interface NameQuery {
   publisher: string
+  /** The label with the name's secret. See `joinLabel`. */
   label: string
   peers: PeerAddrs[]
   knownOrder: Uint8Array

@@ -943,7 +943,7 @@ const KINDS = {
     message: ({ count, cid, wanted, confirmed }) =>
       `the publication ${cid} has ${confirmed} of ${wanted} wanted copies on other peers${count > 1 ? `. ${count} publications have too few in total` : ''}`,
     hint: ({ cid }) =>
-      `ask more friends to add this node to their exchange.allow, publish it again with a lower --replicate, or unpin it. See when each copy was last confirmed: dps-node stat ${cid}`,
+      `choose more friends in exchange.friends and ask them to add this node to their exchange.allow, publish it again with a lower --replicate, or unpin it. See when each copy was last confirmed: dps-node stat ${cid}`,
   }),
   'published-copies-pending': node<{
     count: number

@@ -23,6 +23,8 @@ export interface PublishOptions {
   noPin?: boolean
   /** Number of copies to create on other peers. */
   replicate?: number
+  /** The ids of peers that may keep the copies, besides those that the settings choose. */
+  friends?: string[]
   /**
    * Time, in milliseconds, after which the pin is removed. If it is 0 or omitted, the pin never
    * expires.
@@ -152,6 +154,10 @@ export interface NameStatus {
   endsAtMs: number
   /** After a publish, whether the name already led to this content. */
   isUnchanged: boolean
+  /** After a publish, the secret that readers need along with the publisher and the label. */
+  secret: string
+  /** Whether it is a name of 0.5.0, which has no secret. */
+  isGuessable: boolean
 }
 
 /** The result of asking one peer to store a copy. Also used for a peer that already has a copy. */

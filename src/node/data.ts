@@ -290,7 +290,7 @@ function copyKeeperOf(
   swarm: (CopyKeeperComponents['swarm'] & { network: SwarmNetwork }) | undefined,
   files: () => FilesService,
 ): CopyKeeper {
-  const { allow, quotaBytes, repairAfterMs } = settings.exchange
+  const { allow, friends, quotaBytes, repairAfterMs } = settings.exchange
   const rows = meta.sublevel<string, Uint8Array>('copy-orders', { valueEncoding: 'view' })
   const table: CopyKeeperComponents['table'] = {
     put: (key, value) => meta.batch().put(key, value, { sublevel: rows }).write({ sync: true }),
@@ -319,6 +319,7 @@ function copyKeeperOf(
       swarm,
       sign,
       isAllowed,
+      friends: () => [...friends, ...allow, ...members.others()],
       quotaBytes,
       peerId,
       clock,

@@ -414,7 +414,9 @@ function hostOf(environment: Environment, members: ClusterMembers): Host {
       version: settings.version,
       // A protected disk meets its machine before they are members of one cluster.
       isFriend: (peerId) =>
-        peerId === settings.diskOf?.machine || settings.exchange.allow.includes(peerId),
+        peerId === settings.diskOf?.machine ||
+        settings.exchange.allow.includes(peerId) ||
+        settings.exchange.friends.includes(peerId),
       maxConnections: network.maxConnections,
       maxPendingInbound: network.maxPendingInbound,
       inbound: { perSecond: network.inboundPerSecond },

@@ -183,6 +183,8 @@ export interface NodeSettings {
     allow: string[]
     /** Maximum total size, in bytes, of the copies kept for each of them. 0 means no limit. */
     quotaBytes: number
+    /** Ids of the other peers that are offered copies of this node's publications. */
+    friends: string[]
     /** Grace period, in milliseconds, before a lost copy of a publication is replaced. */
     repairAfterMs: number
     /** Maximum upload rate to all peers combined, in bytes per second. 0 means no limit. */

@@ -5,7 +5,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import { DpsError, type EventQueue } from '../base/index.js'
+import { DpsError, type EventQueue, joinLabel } from '../base/index.js'
 import {
   type Chunking,
   type DirectoryEntry,
@@ -261,7 +261,8 @@ export class PublishRun {
     const ttlMs = options.ttlMs || (options.clearsTtl ? 0 : undefined)
     const pin = (claim: PinClaim) =>
       references.pin(cid, { name, claim, isIntended: true, ...(lease && { lease }) })
-    return orders!.names.publish({ label, cid, sizeBytes, copies, ttlMs }, pin, { signal })
+    const wish = { label, cid, sizeBytes, copies, ttlMs, friends: options.friends }
+    return orders!.names.publish(wish, pin, { signal })
   }
 
   /** Announces the roots, replicates them to peers if requested, and emits the summary event. */
@@ -276,10 +277,10 @@ export class PublishRun {
     const copiesWanted = named?.copies ?? options.replicate ?? 0
     const copies: CopyResult[] = []
     if (live && copiesWanted > 0 && orders !== undefined) {
-      for (const { cid, sizeBytes } of this.#roots) {
-        const wish = { cid, sizeBytes, copies: copiesWanted, ttlMs: options.ttlMs ?? 0 }
-        copies.push(...(await orders.issue({ ...wish, label: named?.label }, { signal })))
-      }
+      const { ttlMs = 0, friends } = options
+      const wish = { copies: copiesWanted, ttlMs, friends, label: named && joinLabel(named) }
+      for (const { cid, sizeBytes } of this.#roots)
+        copies.push(...(await orders.issue({ ...wish, cid, sizeBytes }, { signal })))
     }
     const holders = live ? cids.flatMap((cid) => orders?.reachableHolders(cid) ?? []) : []
     await push({

@@ -20,6 +20,7 @@ import {
 } from '../ingest/index.js'
 import type { NewDirectoryEntry } from '../read/index.js'
 import type { Lease, References } from '../store/index.js'
+import { checkFriends } from './copies/chosen-peers.js'
 import { PublishRun, type PublishRunComponents, type Push } from './publish-run.js'
 import { storedBlocks } from './stored-blocks.js'
 
@@ -138,6 +139,7 @@ export class Publisher {
   ): Promise<void> {
     const { references, known } = this.#components
     const chunking = chunkingOf(options)
+    checkFriends(options.friends ?? [])
     if (options.label !== undefined) {
       checkNameLabel(options.label)
       if (options.noPin || options.onlyHash || this.#components.orders === undefined)

@@ -90,7 +90,6 @@ import {
 import type { PublicationName } from './copies/codec.js'
 import type { CopyKeeper } from './copies/keeper.js'
 import type { FollowRequest } from './copies/names.js'
-import { idOfName } from './copies/order-book.js'
 import type { WithdrawalReport } from './copies/withdrawal-report.js'
 import type { PrivacyGuard } from './privacy-guard.js'
 import { Publisher } from './publish.js'
@@ -548,9 +547,8 @@ export class FilesService {
     const { references, orders } = this.#components
     const listed = new Set<string>()
     const shown = new Set<string>()
-    for await (const { cid, versions, named, state } of orders?.names.pins() ?? []) {
+    for await (const { id: by, cid, versions, named, state } of orders?.names.pins() ?? []) {
       const { publisher, label } = named.newest
-      const by = idOfName(named.newest)
       for (const version of versions) listed.add(`${version} ${by}`)
       shown.add(`${formatCid(cid)} ${by}`)
       const pin = named.version > 0 ? await references.pinOf(cid) : undefined

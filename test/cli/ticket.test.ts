@@ -128,6 +128,13 @@ test('ticket: a named ticket has no CID, and commands that need one refuse it', 
     await expect(parse(text)).rejects.toThrow('this ticket follows the name "blog"')
 })
 
+test("ticket: a name's secret travels in its label, where readers of 0.5.0 use it too", async () => {
+  const name = { label: 'blog', secret: 'c2VjcmV0' }
+  const text = formatTicket({ ...ticket, ...name })
+  expect(text).toBe(formatTicket({ ...ticket, label: 'blog:c2VjcmV0' }))
+  expect(await parseAnyTarget(text)).toMatchObject(name)
+})
+
 test("ticket: a name's versions are saved under its label if the ticket's name is unusable", () => {
   const version = { cid, ref: cid, names: [], ticketName: '.git' }
   expect(nameOfTarget({ ...version, versionOf: 'blog' })).toBe('blog')

@@ -17,6 +17,7 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { FORMAT } from '../../src/base/index.js'
 import { lastVolume } from '../store/level-support.js'
 import {
+  copiesOn,
   errorOf,
   get,
   healthy,
@@ -800,7 +801,7 @@ describe('swarm', () => {
     await a.connectedTo(willing, unwilling)
     const path = join(tempDir(), 'file')
     await writeRandomFile(path, 5 * MIB, 42)
-    const one = await a.ok(['publish', '--json', '--replicate', '1', path])
+    const one = await a.ok(['publish', '--json', ...copiesOn(1, willing, unwilling), path])
     expect(one.stdout).toContain(willing.peerId)
     const { cid } = publishedOf(one.stdout)
     const two = await a.run(['publish', '--json', '--replicate', '2', path])

@@ -11,7 +11,7 @@ import { ClusterClient } from '../../src/metadata/index.js'
 import { encodeProbeRequest } from '../../src/metadata/members/calls-codec.js'
 import { silentLog } from '../../src/observability/index.js'
 import { startHost } from '../network/host-support.js'
-import { publish } from '../support/commands.js'
+import { copiesOn, publish } from '../support/commands.js'
 import { untilStatus } from '../support/household.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, PATIENCE_MS, tempDir } from '../support/temp.js'
@@ -265,7 +265,7 @@ test('membership: members can store on each other but strangers cannot; a member
 
   const stranger = await spawnAt('stranger')
   await stranger.ok(['swarm', 'connect', a.addrs[0]!])
-  const refused = await stranger.run(['publish', '--replicate', '1', path])
+  const refused = await stranger.run(['publish', ...copiesOn(1, a), path])
   expect(refused.code).toBe(3)
   expect(refused.stderr).toContain('exchange.allow')
 

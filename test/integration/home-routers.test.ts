@@ -5,6 +5,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { copiesOn } from '../support/commands.js'
 import { canMakeHomes, hasUpnpServer, Internet } from '../support/homes.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { canLoadQuic } from '../support/quic.js'
@@ -201,7 +202,9 @@ test.skipIf(!hasHomes)('a publisher counts a copy that only its friend can reach
   await anna.connectedTo(publisher, ben)
   const path = join(tempDir(), 'talk')
   await writeFile(path, new Uint8Array(600_000).fill(7))
-  const cid = (await publisher.run(['publish', path, '--replicate', '2', '-Q'])).stdout.trim()
+  const cid = (
+    await publisher.run(['publish', path, ...copiesOn(2, anna, ben), '-Q'])
+  ).stdout.trim()
   const secondHand = `knows that second hand from ${anna.peerId}`
   await statusWith(publisher, `${secondHand}, which is not in exchange.allow`)
 

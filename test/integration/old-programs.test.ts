@@ -13,6 +13,7 @@ import { agentOf } from '../../src/network/host/agent.js'
 import { Host } from '../../src/network/index.js'
 import { DeviceLink } from '../../src/paired-device/index.js'
 import { cli } from '../cli/support.js'
+import { copiesOn } from '../support/commands.js'
 import { randomBytes } from '../support/data.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -164,7 +165,7 @@ test('an old peer is not asked to hold a copy', async () => {
   const node = await startPeer('new')
   const old = await startOld({ 'exchange.allow': [(await node.client.node.id({})).peerId] })
   await connectPeers(node, old)
-  const { stderr } = await run(node, 'publish', '--replicate', '1', fileOf())
+  const { stderr } = await run(node, 'publish', ...copiesOn(1, old.node), fileOf())
   expect(stderr).toContain(refusal('the peer old'))
   admitCommands(old)
   expect(await ok(old, 'pin', 'ls')).toBe('')
@@ -175,7 +176,7 @@ test('an old peer that asks for a copy is told to update', async () => {
   const node = await startPeer('new', { 'exchange.allow': [(await old.client.node.id({})).peerId] })
   admitCommands(old)
   await connectPeers(old, node)
-  const { stderr } = await run(old, 'publish', '--replicate', '1', fileOf())
+  const { stderr } = await run(old, 'publish', ...copiesOn(1, node.node), fileOf())
   expect(stderr).toContain(refusal('the peer old'))
   expect(await ok(node, 'pin', 'ls')).toBe('')
 })
@@ -186,7 +187,7 @@ test('pin rm says that an old holder may still serve the withdrawn copy', async 
   const holder = await startPeer('old', flags)
   const { peerId } = await holder.client.node.id({})
   await connectPeers(node, holder)
-  const cid = (await ok(node, 'publish', '-Q', '--replicate', '1', fileOf())).trim()
+  const cid = (await ok(node, 'publish', '-Q', ...copiesOn(1, { peerId }), fileOf())).trim()
   await holder.node.stop()
   await connectPeers(node, await startPeer('old', flags, holder.dataDir, { version: OLD }))
   const { stderr } = await run(node, 'pin', 'rm', cid)

@@ -10,7 +10,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { publish } from '../support/commands.js'
+import { copiesOn, publish } from '../support/commands.js'
 import { MIB, sha256, writeRandomFile } from '../support/data.js'
 import { Files, startMachine, untilStatus } from '../support/household.js'
 import { hasLoopDisks, LoopDisk } from '../support/loop-disk.js'
@@ -88,7 +88,7 @@ describe.skipIf(!hasLoopDisks())('pins on protected disks', { timeout: 600_000 }
     const { disks, server, protect, ownBytes } = await setUp(3, { friend, diskBytes: 800 * MIB })
     await protect()
     const film = await fileOf(160 * MIB, 1)
-    const { cid } = await publish(friend, ['--replicate', '1', film])
+    const { cid } = await publish(friend, [...copiesOn(1, server), film])
     await server.ok(['pin', 'ls', cid])
     expect(pinBytes(...disks)).toBeGreaterThan(160 * MIB)
     expect(ownBytes()).toBeLessThan(4 * MIB)

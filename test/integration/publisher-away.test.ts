@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { cpSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { publish } from '../support/commands.js'
+import { chooseFriend, copiesOn, publish } from '../support/commands.js'
 import { untilStatus } from '../support/household.js'
 import { spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -31,12 +31,16 @@ async function pins(node: TestNode, cid: string): Promise<boolean> {
   return (await node.run(['pin', 'ls', cid], { ownProcess: false })).code === 0
 }
 
-test('first copies: are made when a friend connects, with the default grace period', async () => {
+test('first copies: are made once a friend is chosen, with the default grace period', async () => {
   const publisher = await spawnNode()
-  const { stdout } = await publisher.run(['publish', '-Q', '--replicate', '1', fileOf().path])
+  const friend = await startFriend(publisher)
+  const args = ['publish', '-Q', '--replicate', '1', fileOf().path]
+  const { code, stdout, stderr } = await publisher.run(args)
+  expect([code, stderr]).toEqual([3, expect.stringMatching(/--friend PEER_ID.*exchange\.friends/)])
   await publisher.restart()
   await untilStatus(publisher, /has 0 of 1 wanted copies/)
-  const friend = await startFriend(publisher)
+  expect(await pins(friend, stdout.trim())).toBe(false)
+  await chooseFriend(publisher, friend)
   await eventually('the copy', () => pins(friend, stdout.trim()))
 })
 
@@ -44,7 +48,7 @@ test('ticket: leads to a holder while the publisher is offline, with or without 
   const publisher = await spawnNode()
   const friend = await startFriend(publisher)
   const { path, bytes } = fileOf()
-  const ticket = await ticketOf(publisher, ['--replicate', '1', path])
+  const ticket = await ticketOf(publisher, [...copiesOn(1, friend), path])
   const later = await ticketOf(publisher, [path])
   await publisher.stop()
   for (const each of [ticket, later])
@@ -64,12 +68,12 @@ test('restored publisher: gets its publications back, and not the withdrawn ones
     await publisher.start()
     await publisher.ok(['swarm', 'connect', friend.addrs[0]!])
   }
-  const { cid: withdrawn } = await publish(publisher, ['--replicate', '1', fileOf().path])
+  const { cid: withdrawn } = await publish(publisher, [...copiesOn(1, friend), fileOf().path])
   await publisher.stop()
   const backup = join(tempDir(), 'backup')
   cpSync(publisher.dataDir, backup, { recursive: true })
   await reconnect()
-  const { cid: forgotten } = await publish(publisher, ['--replicate', '1', fileOf().path])
+  const { cid: forgotten } = await publish(publisher, [...copiesOn(1, friend), fileOf().path])
   await publisher.ok(['pin', 'rm', withdrawn])
   await eventually('the friend knows', async () => !(await pins(friend, withdrawn)))
 

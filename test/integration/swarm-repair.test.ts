@@ -13,7 +13,7 @@ import { type Call, CallServer } from '../../src/network/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
 import { decodeCheck, encodeAnswer } from '../../src/publishing/copies/codec.js'
 import { startHost } from '../network/host-support.js'
-import { publish } from '../support/commands.js'
+import { chooseFriend, copiesOn, publish } from '../support/commands.js'
 import { untilStatus } from '../support/household.js'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
@@ -67,7 +67,7 @@ test('swarm repair: a file outlives its publisher and all original holders', asy
   const publisher = await startPublisher()
   const friends = await startFriends(publisher, 7)
   const file = fileOf()
-  const { cid } = await publish(publisher, ['--replicate', '3', file.path])
+  const { cid } = await publish(publisher, [...copiesOn(3, ...friends), file.path])
   const first = await holdersOf(cid, friends)
   expect(first).toHaveLength(3)
   const { copies, copiesWanted } = JSON.parse((await publisher.ok(['stat', '--json', cid])).stdout)
@@ -89,15 +89,15 @@ test('swarm repair: a file outlives its publisher and all original holders', asy
 
 test('swarm repair: all publications of a lost holder are replaced in a row', async () => {
   const publisher = await startPublisher()
-  const [lost] = (await startFriends(publisher, 1)) as [TestNode]
+  const [lost, other] = (await startFriends(publisher, 2)) as [TestNode, TestNode]
   const paths = Array.from({ length: 20 }, () => fileOf(1_000).path)
-  await publish(publisher, ['--replicate', '1', ...paths])
+  await publish(publisher, [...copiesOn(1, lost), ...paths])
   await lost.kill()
   // With one repair for each round of checks, these would take 100 seconds.
   await publisher.stop()
-  const slow = { DPS_EXCHANGE_REPAIR_AFTER: '10s' }
+  const slow = { DPS_EXCHANGE_REPAIR_AFTER: '10s', DPS_EXCHANGE_FRIENDS: other.peerId }
   const again = await spawnNode({ dataDir: publisher.dataDir, env: slow })
-  const [other] = (await startFriends(again, 1)) as [TestNode]
+  await again.ok(['swarm', 'connect', other.addrs[0]!])
   await eventually('all are copied', async () => {
     return jsonLines((await other.ok(['pin', 'ls', '--json'])).stdout).length === paths.length
   })
@@ -144,8 +144,10 @@ async function startImpostor(publisher: TestNode) {
 test('swarm repair: a holder that only claims to have the file is replaced, and cannot spread it', async () => {
   const publisher = await startPublisher()
   const impostor = await startImpostor(publisher)
-  const { cid } = await publish(publisher, ['--replicate', '1', fileOf().path])
+  const { path } = fileOf()
+  const { cid } = await publish(publisher, [...copiesOn(1, impostor.host), path])
   const friends = await startFriends(publisher, 2)
+  await publish(publisher, [...copiesOn(1, impostor.host, ...friends), path])
   await sleep(2 * GRACE_MS)
   expect(await holdersOf(cid, friends)).toEqual([])
   impostor.isCaught = true
@@ -164,8 +166,9 @@ test('swarm repair: missing copies are reported, and a holder keeps only what it
   const [small] = (await startFriends(publisher, 1, { DPS_EXCHANGE_QUOTA: '4MB' })) as [TestNode]
   const stranger = await spawnNode({ bootstrap: publisher.addrs, env: FAST })
   await publisher.connectedTo(stranger)
-  const { cid: first } = await publish(publisher, ['--replicate', '1', fileOf().path])
-  const refused = await publisher.run(['publish', '--replicate', '1', fileOf().path])
+  const copies = copiesOn(1, small, stranger)
+  const { cid: first } = await publish(publisher, [...copies, fileOf().path])
+  const refused = await publisher.run(['publish', ...copies, fileOf().path])
   expect(refused.code).toBe(3)
   expect(refused.stderr).toMatch(/has only .* left for its publisher/)
   expect(refused.stderr).toContain('exchange.allow')
@@ -175,8 +178,9 @@ test('swarm repair: missing copies are reported, and a holder keeps only what it
   await small.ok(['pin', 'rm', first])
   await untilStatus(publisher, new RegExp(`${first} has 0 of 1 wanted copies on other peers;`))
   expect(await holdersOf(first, [small, stranger])).toEqual([])
-  await publisher.restart()
-  await untilHeldBy(1, first, await startFriends(publisher, 1))
+  const [late] = (await startFriends(publisher, 1)) as [TestNode]
+  await chooseFriend(publisher, late)
+  await untilHeldBy(1, first, [late])
   await eventually('the problem clears', async () => {
     return !(await publisher.run(['status'])).stdout.includes('wanted copies')
   })
@@ -185,10 +189,9 @@ test('swarm repair: missing copies are reported, and a holder keeps only what it
 test('swarm repair: a withdrawn or expired order ends the copies and their repairs', async () => {
   const publisher = await startPublisher()
   const friends = await startFriends(publisher, 3)
-  const { cid } = await publish(publisher, ['--replicate', '2', fileOf().path])
+  const { cid } = await publish(publisher, [...copiesOn(2, ...friends), fileOf().path])
   const { cid: brief } = await publish(publisher, [
-    '--replicate',
-    '2',
+    ...copiesOn(2, ...friends),
     '--ttl',
     '8s',
     fileOf().path,

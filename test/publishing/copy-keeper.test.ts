@@ -84,19 +84,22 @@ describe('first copies', () => {
   })
 
   test('a holder makes them while the publisher is offline', async () => {
-    const { publisher, holder, join } = await friends(1)
+    const { swarm, publisher, holder } = await friends(1)
+    const late = await swarm.add(publisher)
     const cid = await publisher.publish(2)
     await publisher.leave()
     await eventually('it has left', () => !holder.host.isConnected(publisher.peerId))
-    await untilPinned(await join(holder), cid)
+    await late.connect(holder)
+    await untilPinned(late, cid)
   })
 
-  test('a stranger is asked once, however many publications are short', async () => {
+  test('an unwilling peer is asked once, however many publications are short', async () => {
     const { swarm, publisher, join } = await friends(0)
     for (let i = 0; i < 5; i++) await publisher.publish(1)
-    const stranger = await swarm.add()
-    const asked = vi.spyOn(stranger.allow, 'has')
-    await stranger.connect(publisher)
+    const unwilling = await swarm.add()
+    publisher.friends.add(unwilling.peerId)
+    const asked = vi.spyOn(unwilling.allow, 'has')
+    await unwilling.connect(publisher)
     await eventually('the question', () => asked.mock.calls.length > 0)
     await join()
     await untilHealthy(publisher)

@@ -68,7 +68,8 @@ describe('orders', async () => {
   const signed = await signOrder(terms, (bytes) => publisher.privateKey.sign(bytes))
 
   test('an order round-trips', () => {
-    const { cid, bytes: _, ...rest } = decodeOrder(signed.bytes)
+    const { cid, bytes: _, namedPeers, otherPeers, ...rest } = decodeOrder(signed.bytes)
+    expect([...namedPeers!, ...otherPeers!]).toEqual([])
     expect({ ...rest, cid: `${cid}` }).toEqual({ ...terms, cid: `${terms.cid}` })
   })
 

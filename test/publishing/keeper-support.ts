@@ -1,8 +1,8 @@
 /** Copy keepers on real hosts and memory stores. Content moves directly between the stores. */
-import { randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
-import { DpsError, HOUR_MS, type Table } from '../../src/base/index.js'
+import { DpsError, HOUR_MS, joinLabel, type Table } from '../../src/base/index.js'
 import { digestOf, HashPool, parseCid } from '../../src/content/index.js'
 import { type ChunkClient, Reputation } from '../../src/exchange/index.js'
 import { KnownFiles } from '../../src/ingest/index.js'
@@ -39,8 +39,8 @@ export class KeeperSwarm {
     this.#graceMs = graceMs
   }
 
-  /** Starts a peer that keeps copies for these publishers. */
-  async add(...allowed: { peerId: string }[]) {
+  /** Starts a peer that keeps copies for these publishers, and that they have chosen. */
+  async add(...allowed: { peerId: string; friends: Set<string> }[]) {
     const { host, dir, addr, discovery, stop: stopHost } = await startHost()
     const { peerId } = host
     const { privateKey } = await loadIdentity(join(dir, 'identity.key'))
@@ -69,6 +69,8 @@ export class KeeperSwarm {
     )
     await integrity.start()
     const allow = new Set(allowed.map(({ peerId }) => peerId))
+    const friends = new Set<string>()
+    for (const publisher of allowed) publisher.friends.add(peerId)
     const sign = (bytes: Uint8Array) => privateKey.sign(bytes)
     const replicate: ChunkClient['replicate'] = (to, cid, _, { order, signal }) => {
       const other = this.#keepers.get(to)!
@@ -95,6 +97,7 @@ export class KeeperSwarm {
           ...{ store, references, swarm, sign, peerId, clock, log, quotaBytes: 0 },
           table: tableOf(rows),
           isAllowed: (publisher) => allow.has(publisher),
+          friends: () => [...friends],
           integrity,
           keepFrom: (from, cid, pin, signal) => files.keepFrom(from, cid, pin, { signal }),
           pinAdd: ({ cid }, pin, signal) => files.pinAdd(cid, pin, { signal }),
@@ -106,7 +109,19 @@ export class KeeperSwarm {
       await keeper.start()
     }
     const peer = {
-      ...{ peerId, host, discovery, addr, store, references, files, allow, sign, resolver },
+      ...{
+        peerId,
+        host,
+        discovery,
+        addr,
+        store,
+        references,
+        files,
+        allow,
+        friends,
+        sign,
+        resolver,
+      },
       keeper: undefined as unknown as CopyKeeper,
       rows: new Map<string, Uint8Array>(),
       disks,
@@ -122,17 +137,24 @@ export class KeeperSwarm {
         await peer.keeper.stop()
         await stopHost()
       },
-      async publish(copies: number, { sizeBytes = 1_000, ttlMs = 0 } = {}): Promise<CID> {
+      async publish(
+        copies: number,
+        { sizeBytes = 1_000, ttlMs = 0, friends = [] as string[] } = {},
+      ): Promise<CID> {
         const source = pieces(randomBytes(sizeBytes), sizeBytes)
         const events = await collect(files.publishStream(source, { chunkSizeBytes: 65_536, ttlMs }))
         const cid = parseCid(summaryOf(events).root)
-        await peer.keeper.issue({ cid, sizeBytes, copies, ttlMs })
+        await peer.keeper.issue({ cid, sizeBytes, copies, ttlMs, friends })
         return cid
       },
       async withdraw(cid: CID) {
         await peer.keeper.withdraw(cid)
         await references.unpin(cid)
       },
+      nameOf: async (label: string) => ({
+        publisher: peerId,
+        label: joinLabel({ label, secret: await secretOf(dir, label) }),
+      }),
       pins: async (cid: CID) => (await references.pinOf(cid)) !== undefined,
       /** Returns the stored order for a CID. */
       orderOf(cid: CID): CopyOrder | undefined {
@@ -174,6 +196,13 @@ export class KeeperSwarm {
       }),
     }
   }
+}
+
+/** Returns the secret that the node with this data directory gives a name. */
+export async function secretOf(dataDir: string, label: string): Promise<string> {
+  const { privateKey } = await loadIdentity(join(dataDir, 'identity.key'))
+  const signature = await privateKey.sign(Buffer.from(`dps-name-secret:${label}`))
+  return createHash('sha256').update(signature).digest().toString('base64url', 0, 16)
 }
 
 function tableOf(rows: Map<string, Uint8Array>) {

@@ -5,7 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { CID } from 'multiformats/cid'
 import { describe, expect, test, vi } from 'vitest'
-import { DAY_MS, DpsError } from '../../src/base/index.js'
+import { DAY_MS, DpsError, joinLabel } from '../../src/base/index.js'
 import { digestHex, digestOf, parseCid } from '../../src/content/index.js'
 import { PROBLEM_KINDS } from '../../src/health/kinds.js'
 import { CallClient, CallServer } from '../../src/network/index.js'
@@ -46,16 +46,17 @@ async function publish(
   const { root, sizeBytes } = summaryOf(await collect(events))
   const cid = parseCid(root)
   const wish = { label, cid, sizeBytes, copies, ttlMs }
-  await peer.keeper.names.publish(wish, (claim) => peer.references.pin(cid, { claim }))
-  if (copies > 0) await peer.keeper.issue(wish)
+  const named = await peer.keeper.names.publish(wish, (claim) =>
+    peer.references.pin(cid, { claim }),
+  )
+  if (copies > 0) await peer.keeper.issue({ ...wish, label: joinLabel(named) })
   return cid
 }
 
-function follow(peer: KeeperPeer, publisher: KeeperPeer, more: Partial<FollowRequest> = {}) {
+async function follow(peer: KeeperPeer, publisher: KeeperPeer, more: Partial<FollowRequest> = {}) {
   const defaults = { peers: [], name: '', sizeBytesMax: 0, maxEntries: 0, timeoutMs: 0 }
-  return collect(
-    peer.keeper.names.follow({ ...defaults, publisher: publisher.peerId, label, ...more }),
-  )
+  const name = await publisher.nameOf(label)
+  return await collect(peer.keeper.names.follow({ ...defaults, ...name, ...more }))
 }
 
 async function pair({ isFriend = false, graceMs = BRISK_MS } = {}) {
@@ -64,7 +65,7 @@ async function pair({ isFriend = false, graceMs = BRISK_MS } = {}) {
   const other = await swarm.add(...(isFriend ? [publisher] : []))
   await other.connect(publisher)
   await eventually('the connection', () => publisher.host.isConnected(other.peerId))
-  return { swarm, publisher, other, name: { publisher: publisher.peerId, label } }
+  return { swarm, publisher, other, name: await publisher.nameOf(label) }
 }
 
 test('a clock that jumps past the --ttl of a name releases nothing until it is confirmed', async () => {
@@ -261,7 +262,7 @@ describe('a restored publisher', () => {
       await Promise.all([other.keeper.stop(), publisher.keeper.stop()])
       for (const { cid } of await collect(publisher.references.pins()))
         await publisher.references.unpin(cid)
-      await publisher.references.pin(first, { claim: { by: `${publisher.peerId} ${label}` } })
+      await publisher.references.pin(first, { claim: { by: `${publisher.peerId} ${name.label}` } })
       await publisher.restart(backup)
     }
     return { swarm, publisher, other, name, first, restore, untilFollowed }
@@ -343,7 +344,7 @@ describe('a restored publisher', () => {
     const backup = new Map(publisher.rows)
     const wish = { label, cid, sizeBytes: 1_000, copies: 1, ttlMs: 0 }
     await publisher.keeper.names.publish(wish, (claim) => publisher.references.pin(cid, { claim }))
-    await publisher.keeper.issue(wish)
+    await publisher.keeper.issue({ ...wish, label: name.label })
     await other.keeper.stop()
     await publisher.restart(backup)
     swarm.aheadMs = 1_000
@@ -413,12 +414,12 @@ test('a survey ignores a newer order that has the same CID under another label',
   const order = publisher.orderOf(await publisher.publish(1))!
   const terms = { ...order, label, sequence: order.sequence + 1, copies: 0, isEnded: true }
   const payload = encodeAnswer({ state: 'accepts', order: await signOrder(terms, publisher.sign) })
-  const init = { knownHolders: [], signal: new AbortController().signal }
+  const init = { knownHolders: ['a holder'], signal: new AbortController().signal }
   const survey = new CopySurvey(
     { calls: { call: async () => ({ payload }) } } as never,
     order,
     init,
   )
-  expect(await survey.showOrder(['a stranger'])).toHaveLength(1)
+  expect(await survey.showOrder(['a holder'])).toHaveLength(1)
   expect(survey.order).toBe(order)
 })

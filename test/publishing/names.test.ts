@@ -4,10 +4,12 @@ import { randomBytes } from 'node:crypto'
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { joinLabel } from '../../src/base/index.js'
 import { formatTicket } from '../../src/cli/api/ticket-codec.js'
 import type { UploadOptions } from '../../src/client/index.js'
 import { formatCid, MAX_CHUNK_BYTES, parseCid } from '../../src/content/index.js'
 import { ChunkClient } from '../../src/exchange/index.js'
+import { newChallenge } from '../../src/healing/index.js'
 import { loadIdentity } from '../../src/network/host/identity.js'
 import { CallClient } from '../../src/network/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
@@ -15,6 +17,7 @@ import {
   type CopyOrder,
   decodeNameReply,
   decodeOrder,
+  encodeCheck,
   encodeNameRequest,
   nameKey,
   type OrderTerms,
@@ -25,6 +28,7 @@ import { startHost } from '../network/host-support.js'
 import { collect } from '../support/files.js'
 import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { cleanUp, eventually, tempDir } from '../support/temp.js'
+import { secretOf } from './keeper-support.js'
 
 const label = 'blog'
 /** It also shortens the time for which a replaced version waits for its readers. */
@@ -34,6 +38,12 @@ const YEAR_MS = 365 * 24 * 3600 * 1000
 const start = (flags = {}, dataDir?: string) => startPeer('n', { ...FAST, ...flags }, dataDir)
 const idOf = ({ node }: LocalPeer) => node.peerId
 const addrOf = async ({ client }: LocalPeer) => (await client.node.id({})).addrs[0]!
+
+const nameOf = async (publisher: LocalPeer) => ({
+  publisher: idOf(publisher),
+  label,
+  secret: await secretOf(publisher.dataDir, label),
+})
 
 async function connect(peer: LocalPeer, ...others: LocalPeer[]) {
   for (const other of others) await peer.client.node.swarmConnect({ addr: await addrOf(other) })
@@ -50,7 +60,7 @@ function publish({ client }: LocalPeer, bytes = randomBytes(1_000), options: Upl
 }
 
 async function follow(peer: LocalPeer, publisher: LocalPeer, sizeBytesMax = 0) {
-  const follow = { publisher: idOf(publisher), label, sizeBytesMax }
+  const follow = { ...(await nameOf(publisher)), sizeBytesMax }
   await collect(peer.client.content.pinAdd({ follow }))
 }
 
@@ -90,15 +100,21 @@ async function startStranger(publisher: LocalPeer) {
     await part.start()
     cleanUp(() => part.stop())
   }
-  const name = { publisher: idOf(publisher), label }
+  const name = { publisher: idOf(publisher), label: joinLabel(await nameOf(publisher)) }
   const reach = async (peer: LocalPeer) => await host.connect(await addrOf(peer))
   return {
+    name,
     /** Returns the order that a peer serves, after showing it another one. */
     async resolve(peer: LocalPeer, shown?: CopyOrder) {
       const request = { payload: encodeNameRequest(name, shown) }
       const options = { timeoutMs: 30_000, replyBodyBytesMax: 0 }
       const reply = await calls.call(await reach(peer), 'resolve-name', request, options)
       return decodeNameReply(name, reply.payload)
+    },
+    /** Shows the publisher an order of its own, which it learns back. */
+    async check(order: CopyOrder) {
+      const payload = encodeCheck(order, newChallenge([]))
+      await calls.call(await reach(publisher), 'check-copy', { payload }).catch(() => {})
     },
     async isServed(peer: LocalPeer, cid: string) {
       const block = chunks.retrieve(await reach(peer), parseCid(cid), MAX_CHUNK_BYTES)
@@ -147,6 +163,34 @@ test('names: a publisher keeps one version, unless another was pinned for its ow
   }
 })
 
+test('names: a ticket of 0.5.0 gets new versions, and pin ls says how to replace its name', async () => {
+  const publisher = await start()
+  const options = { cwd: tempDir(), env: { HOME: tempDir() } }
+  const run = (...args: string[]) => cli(['--data-dir', publisher.dataDir, ...args], options)
+  const { cid } = await publisher.client.publish(randomBytes(1_000))
+  const terms = { cid: parseCid(cid), publisher: idOf(publisher), label, sequence: 1, version: 1 }
+  const rest = { copies: 0, sizeBytes: 1_000, isTtl: false, expiresAtMs: Date.now() + YEAR_MS }
+  await (await startStranger(publisher)).check(await signedBy(publisher, { ...terms, ...rest }))
+  const oldTicket = formatTicket({
+    ...{ cid: '', label, name: 'f' },
+    publisher: { peerId: idOf(publisher), addrs: [] },
+  })
+  writeFileSync(join(options.cwd, 'f'), 'second')
+  await run('publish', 'f', '--as', label)
+  expect((await run('cat', oldTicket, '--timeout', '1s')).stdout).toBe('second')
+  const listed = await run('pin', 'ls')
+  expect(listed.stdout).toContain('as blog  (published, version 2, guessable)')
+  expect(listed.stderr).toMatch(/publish it again.* pin rm blog/)
+
+  await run('pin', 'rm', label)
+  const ticket = /^ticket (\S+)$/m.exec((await run('publish', 'f', '--as', label)).stdout)![1]!
+  expect((await run('cat', oldTicket, '--timeout', '1s')).stderr).toMatch(/ended.*a new ticket/s)
+  const [read, relisted] = [await run('cat', ticket, '--timeout', '1s'), await run('pin', 'ls')]
+  expect(read.stdout).toBe('second')
+  expect(relisted).toMatchObject({ stdout: expect.not.stringContaining('guessable'), stderr: '' })
+  expect(read.stderr + relisted.stdout).not.toContain((await nameOf(publisher)).secret)
+})
+
 test('names: followers pass on updates and the end, and cannot be rolled back', async () => {
   const publisher = await start()
   const stranger = await startStranger(publisher)
@@ -169,7 +213,7 @@ test('names: followers pass on updates and the end, and cannot be rolled back', 
   far = await start({}, far.dataDir)
   await connect(far, near)
   await untilAt(far, third.cid)
-  const key = formatCid(nameKey({ publisher: idOf(publisher), label }))
+  const key = formatCid(nameKey(stranger.name))
   await eventually('it is announced', async () => {
     for await (const { peerId } of near.client.node.findProviders({ cid: key }))
       if (peerId === idOf(far)) return true
@@ -275,12 +319,23 @@ test('names: get saves no empty folder from the manifests of a version that a fr
   const site = tempDir()
   for (const sizeBytes of [1_000, 300_000]) {
     writeFileSync(join(site, 'film'), randomBytes(sizeBytes))
-    await run(publisher, 'publish', '-r', site, '--as', label, '--replicate', '1')
+    await run(
+      publisher,
+      'publish',
+      '-r',
+      site,
+      '--as',
+      label,
+      '--replicate',
+      '1',
+      '--friend',
+      idOf(friend),
+    )
   }
   await untilNamed(friend, { named: { state: 'failed' } })
   await publisher.node.stop()
   const gone = { peerId: idOf(publisher), addrs: [] }
-  const ticket = formatTicket({ cid: '', label, name: 'd', publisher: gone })
+  const ticket = formatTicket({ ...(await nameOf(publisher)), cid: '', name: 'd', publisher: gone })
   const { code, stderr } = await run(friend, 'get', ticket, '--timeout', '1s')
   expect(stderr).toMatch(/could not fetch version 2 of blog.*: version 1 of blog/)
   expect([0, 3]).not.toContain(code)
@@ -298,7 +353,8 @@ test('names: if the newest version was skipped, commands fail and suggest the ol
       addrs: [await addrOf(peer)],
     })),
   )
-  const ticket = formatTicket({ cid: '', label, name: 'd', publisher: gone!, holders: [holder!] })
+  const name = await nameOf(publisher)
+  const ticket = formatTicket({ ...name, cid: '', name: 'd', publisher: gone!, holders: [holder!] })
   await publish(publisher, randomBytes(3_000))
   await untilNamed(follower, { cid: first.cid, named: { state: 'failed' } })
   await publisher.node.stop()
@@ -330,7 +386,7 @@ test('names: if the newest version was skipped, commands fail and suggest the ol
   for (const args of [ls, stat]) expect((await run(other, ...args)).stdout).toContain(first.cid)
   expect(await run(other, ...pinAdd)).toMatchObject({ code: 0 })
   expect(await pinsOf(other)).toMatchObject([{ cid: first.cid, state: 'pinned' }])
-  const found = await other.client.node.resolveName({ publisher: gone!.peerId, label })
+  const found = await other.client.node.resolveName(name)
   expect(decodeOrder(found.order).version).toBe(2)
   expect(decodeOrder(found.olderOrder).version).toBe(1)
   expect(found.olderPeers).toEqual([
@@ -342,8 +398,8 @@ test('names: get explains a version number that has gone down', async () => {
   const publisher = await start()
   const stranger = await startStranger(publisher)
   const ticket = formatTicket({
+    ...(await nameOf(publisher)),
     cid: '',
-    label,
     name: 'd',
     publisher: { peerId: idOf(publisher), addrs: [] },
   })
@@ -373,11 +429,14 @@ test('names: the same friends keep each version within their quota, even without
   const publisher = await start(patient)
   const quota = { ...patient, 'exchange.quota': 1_000_000 }
   const [one, two] = [await startFriend(publisher, quota), await startFriend(publisher, quota)]
-  await publish(publisher, randomBytes(700_000), { replicate: 2 })
+  await publish(publisher, randomBytes(700_000), { replicate: 2, friends: [one, two].map(idOf) })
   const spare = await startFriend(publisher)
+  const friends = [one, two, spare].map(idOf)
   // Two of these versions don't fit into the quota together.
   for (let version = 2; version <= 3; version++) {
-    const { cid, copies, copiesWanted } = await publish(publisher, randomBytes(700_000))
+    const { cid, copies, copiesWanted } = await publish(publisher, randomBytes(700_000), {
+      friends,
+    })
     expect(copiesWanted).toBe(2)
     expect(copies.map(({ peerId, error }) => peerId + error).sort()).toEqual(
       [idOf(one), idOf(two)].sort(),

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 import { parseCid } from '../../src/content/index.js'
 import { clientOf } from '../exchange/support.js'
 import { bareNode } from '../network/calls-support.js'
-import { metric, publish, publishedOf } from '../support/commands.js'
+import { copiesOn, metric, publish, publishedOf } from '../support/commands.js'
 import { randomBytes } from '../support/data.js'
 import { jsonLines, spawnNode, type TestNode } from '../support/processes.js'
 import { eventually, tempDir } from '../support/temp.js'
@@ -36,7 +36,7 @@ async function publishBriefly(
   seconds: number,
 ): Promise<{ publisher: TestNode; holder: TestNode; cid: string }> {
   const { publisher, holder, site } = await friends()
-  const args = ['publish', '--json', '-r', site, '--replicate', '1', '--ttl', `${seconds}s`]
+  const args = ['publish', '--json', '-r', site, ...copiesOn(1, holder), '--ttl', `${seconds}s`]
   const { code, stdout, stderr } = await publisher.run(args)
   expect([0, 3], stderr).toContain(code)
   if (code === 0) return { publisher, holder, cid: publishedOf(stdout).cid }
@@ -59,7 +59,7 @@ test('ends: a friend keeps the newest version within its quota, and stops servin
   const { publisher, holder, site, update } = await friends({ DPS_EXCHANGE_QUOTA: '1500KB' })
   const version = async (text: string) => {
     update(text)
-    return (await publish(publisher, ['-r', site, '--replicate', '1'])).cid
+    return (await publish(publisher, ['-r', site, ...copiesOn(1, holder)])).cid
   }
   const [first, second] = [await version('first'), await version('second')]
   expect((await publisher.ok(['pin', 'ls', first])).stdout).toContain('(published, 1 of 1 copy)')

@@ -224,3 +224,15 @@ export function watchMemory(node: TestNode): { stop(): number } {
     },
   }
 }
+
+/** Returns the flags of `publish` that order copies on some of these peers. */
+export function copiesOn(count: number, ...peers: { peerId: string }[]): string[] {
+  return ['--replicate', `${count}`, ...peers.flatMap(({ peerId }) => ['--friend', peerId])]
+}
+
+/** Chooses a friend in a publisher's settings, which takes a restart, and connects the two. */
+export async function chooseFriend(publisher: TestNode, friend: TestNode): Promise<void> {
+  await publisher.ok(['config', 'set', 'exchange.friends', friend.peerId])
+  await publisher.restart()
+  await publisher.ok(['swarm', 'connect', friend.addrs[0]!])
+}

@@ -4,7 +4,7 @@
  */
 import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, joinLabel, splitLabel, toDpsError } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { TemporaryPeer } from '../../ephemeral-peer/index.js'
 import {
@@ -52,7 +52,7 @@ export class NameReader {
     this.peer = peer
     this.#context = context
     this.#target = target
-    this.#name = { publisher: target.publisher.peerId, label: target.label }
+    this.#name = { publisher: target.publisher.peerId, label: joinLabel(target) }
     // The node remembers names too, but it may be stopped when the user next asks.
     this.#seen = new SeenNames(join(stateFolder(context), 'seen-names'))
   }
@@ -64,7 +64,7 @@ export class NameReader {
    */
   async newest(): Promise<NameVersion> {
     const context = this.#context
-    const { label, ...ticket } = this.#target
+    const { label, secret: _, ...ticket } = this.#target
     context.progress.waiting(`looking for the newest version of ${shown(label)}`)
     const known = this.#last ?? (await this.#seen.newest(this.#name))
     const { order, publisher, peerIds, older } = await this.#resolve(known)
@@ -101,7 +101,8 @@ export class NameReader {
         signal,
       })
     const { client } = await this.#context.node()
-    const request = { ...this.#name, peers, timeoutMs, ...(known && { knownOrder: known.bytes }) }
+    const name = { ...this.#name, ...splitLabel(this.#name.label) }
+    const request = { ...name, peers, timeoutMs, ...(known && { knownOrder: known.bytes }) }
     const found = await client.node.resolveName(request, { signal, timeoutMs: timeoutMs + CALL_MS })
     return {
       order: found.order.length > 0 ? decodeOrderOf(this.#name, found.order) : undefined,
@@ -132,10 +133,14 @@ export class NameReader {
       end === 'removed'
         ? 'its publisher removed it'
         : `it expired at ${localTime(order.expiresAtMs)}`
+    const again =
+      end === 'removed' && !this.#target.secret
+        ? 'ask it for a new ticket'
+        : 'the ticket will work again'
     const hint =
       state === 'unreachable'
-        ? 'the publisher could not be reached; if it publishes under this name again, the ticket will work again'
-        : 'if the publisher publishes under this name again, the ticket will work again'
+        ? `the publisher could not be reached; if it publishes under this name again, ${again}`
+        : `if the publisher publishes under this name again, ${again}`
     return new DpsError('NOT_FOUND', `${shown(this.#target.label)} has ended: ${why}`, { hint })
   }
 }
@@ -160,7 +165,8 @@ export function stateFolder({ io: { env } }: CommandContext): string {
 
 /** Describes a version and its age, for example `version 3 of blog, published 2h 10m ago`. */
 export function describeVersion({ order }: Pick<NameVersion, 'order'>): string {
-  const { version, label = '', publishedAtMs = 0 } = order
+  const { version, publishedAtMs = 0 } = order
+  const { label } = splitLabel(order.label)
   const ageMs = Date.now() - publishedAtMs
   // Two clocks are never exactly the same.
   const age =
@@ -178,9 +184,9 @@ const DATE_MS_MAX = Date.UTC(10_000, 0)
 
 /** Returns the description of a version for `--json`. */
 export function versionJson({ order, publisher }: NameVersion) {
-  const { label, version, sequence, publishedAtMs = 0 } = order
+  const { version, sequence, publishedAtMs = 0 } = order
   return {
-    label,
+    label: splitLabel(order.label).label,
     publisher: order.publisher,
     version,
     sequence,

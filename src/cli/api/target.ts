@@ -33,6 +33,8 @@ export interface Target {
 /** A named ticket with a path. Its CID is unknown until the name has been resolved. */
 export interface NamedTarget extends Omit<Target, 'cid' | 'ref' | 'publisher'> {
   label: string
+  /** The name's secret. A name of 0.5.0 has none. */
+  secret?: string | undefined
   publisher: TicketPeer
 }
 

@@ -8,7 +8,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { base58btc } from 'multiformats/bases/base58'
 import { CID } from 'multiformats/cid'
 import * as Multihash from 'multiformats/hashes/digest'
-import { wireBytes } from '../../base/index.js'
+import { joinLabel, splitLabel, wireBytes } from '../../base/index.js'
 import { formatCid, parseCid, sha256 } from '../../content/index.js'
 import { isLoopback, relayIn } from '../../parsing/index.js'
 import { TicketHolder, TicketMessage } from '../../wire/ticket/ticket.js'
@@ -42,10 +42,11 @@ const DIRECT_ADDR = /^\/(ip[46]|dns[46]?)\/[^/]+\/(tcp\/\d+|udp\/\d+\/quic-v1)$/
  * Encodes a ticket as text, keeping only the most useful addresses, and as many holders as leave it
  * short. The given addresses may end with a peer id.
  */
-export function formatTicket({ cid, label, name, publisher, holders = [] }: Ticket): string {
+export function formatTicket(ticket: Ticket): string {
+  const { cid, label, secret, name, publisher, holders = [] } = ticket
   const fields = {
     // A named ticket has no CID, so that no reader can mistake an old version for the newest.
-    ...(label ? { label } : { cid: wireBytes(parseCid(cid).bytes) }),
+    ...(label ? { label: joinLabel({ label, secret }) } : { cid: wireBytes(parseCid(cid).bytes) }),
     name,
     ...encodePeer(publisher.peerId, [
       ...usefulAddrs(publisher.addrs),
@@ -107,7 +108,8 @@ function decode(encoded: string): Ticket | undefined {
   const message = bytes.subarray(0, -CHECKSUM_BYTES)
   if (Buffer.compare(checksumOf(message), bytes.subarray(message.length)) !== 0) return undefined
   const wire = TicketMessage.decode(message, { limits: { addrs: ADDRS_MAX } })
-  const { cid, label, name } = wire
+  const { cid, name } = wire
+  const { label, secret } = splitLabel(wire.label)
   const publisher = decodePeer(wire)
   const seen = new Set([publisher.peerId])
   const holders = wire.holders.slice(0, HOLDERS_MAX).flatMap(({ peerId, addrs }) => {
@@ -118,6 +120,7 @@ function decode(encoded: string): Ticket | undefined {
   })
   return {
     ...(label ? { cid: '', label } : { cid: formatCid(parseCid(CID.decode(cid).toString())) }),
+    ...(secret && { secret }),
     name,
     publisher,
     ...(holders.length > 0 && { holders }),

@@ -21,6 +21,8 @@ export interface Ticket {
    * this label. In a parsed ticket it is untrusted.
    */
   label?: string
+  /** The secret of that name. A name of 0.5.0 has none. */
+  secret?: string | undefined
   /**
    * The name of the file or folder, which may be empty. In a parsed ticket it is untrusted and can
    * be any text, including a path.

@@ -50,7 +50,14 @@ import {
   unpinnedNameJson,
   unpinnedNameText,
 } from './name-pins.js'
-import { isEndedPin, pinJson, pinLabel, withdrawalJson, withdrawalNotes } from './pin-wording.js'
+import {
+  guessableNoteOf,
+  isEndedPin,
+  pinJson,
+  pinLabel,
+  withdrawalJson,
+  withdrawalNotes,
+} from './pin-wording.js'
 import { readTarget } from './read-target.js'
 
 /** Runs `ls`: lists a path on the drive, or the entries under a CID. */
@@ -144,6 +151,7 @@ async function listPins(context: CommandContext, long: boolean): Promise<void> {
   await listKeptFolders(context)
   const { client } = await context.node()
   const pins = client.content.pinList({ withEnded: true }, { signal: context.signal })
+  const notes = new Set<string | undefined>()
   for await (const pin of sortedByName(pins)) {
     if (context.json) {
       context.value(pinJson(pin))
@@ -152,7 +160,9 @@ async function listPins(context: CommandContext, long: boolean): Promise<void> {
     const ends = pin.expiresAt === '' ? '' : `  until ${pin.expiresAt}`
     const label = pinLabel(pin)
     context.line(long ? `${longPrefix(pin.kind, pin.sizeBytes)}  ${label}${ends}` : label)
+    notes.add(guessableNoteOf(pin))
   }
+  for (const note of notes) if (note !== undefined) context.note(note)
 }
 
 /**
@@ -351,8 +361,10 @@ export const pinList: CliCommand = async (context, [given], options) => {
       ended = `; its copy is ${pin.state} and no longer served`
       continue
     }
-    if (context.json) context.value(pinJson(pin))
-    else context.line(pinLabel(pin))
+    if (context.json) return context.value(pinJson(pin))
+    context.line(pinLabel(pin))
+    const note = guessableNoteOf(pin)
+    if (note !== undefined) context.note(note)
     return
   }
   throw new DpsError('NOT_FOUND', `${shown(cid)} is not pinned${ended}`)

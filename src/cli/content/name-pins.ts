@@ -7,8 +7,8 @@ import { TICKET_PREFIX } from '../api/ticket.js'
 import { usageError } from '../output/errors.js'
 import { humanBytes, shown } from '../output/format.js'
 
-/** A name as a person gives it. Without a ticket, its publisher is empty. */
-export type GivenName = Pick<NameStatus, 'publisher' | 'label'>
+/** A name as a person gives it. Without a ticket, its publisher and its secret are empty. */
+export type GivenName = Pick<NameStatus, 'publisher' | 'label' | 'secret'>
 
 /** Returns the target of a named ticket, or undefined for any other argument. */
 export async function namedTicketOf(given: string): Promise<NamedTarget | undefined> {
@@ -20,15 +20,23 @@ export async function namedTicketOf(given: string): Promise<NamedTarget | undefi
 
 /** Returns the name that a label or a named ticket stands for, or undefined for any other argument. */
 export async function givenNameOf(given: string): Promise<GivenName | undefined> {
-  if (isNameLabel(given)) return { publisher: '', label: given }
+  if (isNameLabel(given)) return { publisher: '', label: given, secret: '' }
   const target = await namedTicketOf(given)
-  return target && { publisher: target.publisher.peerId, label: target.label }
+  return (
+    target && {
+      publisher: target.publisher.peerId,
+      label: target.label,
+      secret: target.secret ?? '',
+    }
+  )
 }
 
 /** Checks whether a listed pin is that of a name. */
 export function isPinOf(name: GivenName, { named }: PinListResponse): boolean {
-  const { publisher, label } = named?.newest ?? {}
-  return label === name.label && (name.publisher === '' || name.publisher === publisher)
+  const { publisher, label, isGuessable } = named?.newest ?? {}
+  if (label !== name.label) return false
+  // A publisher has at most two names with one label: one with a secret, and one without.
+  return name.publisher === '' || (name.publisher === publisher && isGuessable === !name.secret)
 }
 
 /**
@@ -47,6 +55,7 @@ export function followRequestOf(target: NamedTarget, options: Options) {
   const follow = {
     publisher: target.publisher.peerId,
     label: target.label,
+    secret: target.secret ?? '',
     peers: [target.publisher, ...(target.holders ?? [])],
     sizeBytesMax: (options.maxSize as number | undefined) ?? 0,
   }

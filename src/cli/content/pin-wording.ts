@@ -68,8 +68,23 @@ function nameText(pin: PinListResponse, named: NamePin): string {
     version > 0 ? `version ${version}` : '',
     sizeBytesMax > 0 ? `limit ${humanBytes(sizeBytesMax)}` : '',
     progress[state],
+    newest!.isGuessable && state !== 'ended' ? 'guessable' : '',
   ]
   return parts.filter((part) => part !== '').join(', ')
+}
+
+/** Explains how the publisher replaces a name that has no secret. */
+export function guessableNote(label: string): string {
+  return `note: anyone who guesses the label ${shown(label)} can read this name. To give it a secret, end it, publish it again, and send out the new ticket. To end it, run: dps-node pin rm ${shown(label)}`
+}
+
+/** Returns what `pin ls` says about a listed name that has no secret, if it is one. */
+export function guessableNoteOf({ named }: PinListResponse): string | undefined {
+  if (!named?.newest?.isGuessable || named.state === 'ended') return undefined
+  const { label } = named.newest
+  return named.isOwn
+    ? guessableNote(label)
+    : `note: anyone who guesses the label ${shown(label)} can read this name. Ask its publisher to end it and publish it again, which gives it a secret and a new ticket`
 }
 
 /** Returns a pin as `pin ls --json` prints it. */

@@ -11,6 +11,7 @@ import type { TicketPeer } from '../api/ticket.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { EXIT_PARTIAL } from '../output/errors.js'
 import { count, entries, grouped, localMinute, shown, transferred } from '../output/format.js'
+import { guessableNote } from './pin-wording.js'
 
 /** Codes of the notices that don't affect the exit code. */
 const HARMLESS = ['SKIPPED', 'KEPT']
@@ -20,6 +21,10 @@ const REFUSALS = [
   'RESOURCE_EXHAUSTED',
   'FAILED_PRECONDITION',
   'ALREADY_EXISTS',
+]
+const CHOOSE_HINT = [
+  'note: copies are offered only to peers that you have chosen, and too few of them are connected',
+  'hint: to choose a peer, add --friend PEER_ID. To choose it for every publication, run this and restart the node: dps-node config set exchange.friends PEER_ID',
 ]
 /** Maximum number of excluded entries that the text output lists. */
 const EXCLUDED_SHOWN_MAX = 10
@@ -123,6 +128,7 @@ export class PublishReport {
       const named = { cid: root.cid, name: name ?? root.name, ...label }
       const ticket = formatTicket({
         ...named,
+        secret: this.named?.secret,
         publisher,
         holders: this.#holders.get(root.cid) ?? [],
       })
@@ -186,6 +192,7 @@ export class PublishReport {
       ...(endsAtMs > 0 ? [`it ends at ${localMinute(endsAtMs)}`] : []),
     ]
     this.#context.noteAsIs(terms.join('; '))
+    if (this.named.isGuessable) this.#context.note(guessableNote(label))
   }
 
   #printExcluded(): void {
@@ -220,6 +227,8 @@ export class PublishReport {
     if (this.#copiesMissing === 0) return
     const made = this.#copies.filter(({ error }) => error === '').length
     context.note(`only ${made} of ${count(made + this.#copiesMissing, 'copy', 'copies')} made`)
+    // Every chosen peer that was asked is listed with its copy or its error.
+    if (made === this.#copies.length) for (const line of CHOOSE_HINT) context.note(line)
     context.note('note: the node keeps trying, and its status reports the missing copies')
   }
 

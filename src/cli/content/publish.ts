@@ -44,6 +44,12 @@ export const publish: CliCommand = async (context, [given], options) => {
     )
   }
   const naming = namingOf(context, options)
+  const friends = options.friend as string[] | undefined
+  if (friends !== undefined && settings.replicate === 0 && naming === undefined)
+    throw usageError(
+      '--friend chooses a peer for copies, but none are wanted',
+      'add: --replicate N',
+    )
   const sources: PathSource[] = []
   for (const path of paths) {
     if (path !== '-')
@@ -110,6 +116,7 @@ export const publish: CliCommand = async (context, [given], options) => {
     noPin: !settings.pin,
     // The copies of a bundle include everything in it.
     replicate: isBundled ? 0 : settings.replicate,
+    ...(friends && { friends }),
     ttlMs: settings.ttlMs,
     name: isBundled ? '' : (name ?? ''),
     // The parts of a named bundle get no pins, because those would outlive its version.

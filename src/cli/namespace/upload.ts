@@ -56,6 +56,7 @@ export interface WireOptions {
   onlyHash: boolean
   noPin: boolean
   replicate: number
+  friends?: string[]
   ttlMs: number
   name: string
   label?: string

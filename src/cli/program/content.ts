@@ -10,6 +10,7 @@ import {
   sizeArgument,
   wholeNumber,
 } from '../options.js'
+import { repeated } from './access.js'
 import type { Build } from './build.js'
 
 const STALE = "read a path from this node's local state, which may be out of date"
@@ -79,8 +80,13 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
         new SettingOption(
           '--replicate <n>',
           'publish.replicate',
-          'keep copies on this many other peers',
+          'keep copies on this many of the peers that you have chosen',
         ),
+      )
+      .option(
+        '--friend <peer-id>',
+        'choose this peer for the copies, besides those in exchange.friends and exchange.allow; may be repeated',
+        repeated,
       )
       .addOption(new SettingOption('--ttl <duration>', 'publish.ttl', 'unpin after this duration'))
       .addOption(

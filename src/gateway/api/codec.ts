@@ -128,13 +128,14 @@ export function entryFromWire(entry: Entry): DirectoryEntry {
 export function publishOptionsFromWire(options: PublishOptions | undefined): DomainPublishOptions {
   if (options === undefined) return {}
   const { chunkSizeBytes, chunker, onlyHash, noPin, replicate, ttlMs, name, forceRead } = options
-  const { label, clearsReplicate, clearsTtl } = options
+  const { label, clearsReplicate, clearsTtl, friends } = options
   return {
     ...(chunkSizeBytes > 0 && { chunkSizeBytes }),
     ...(chunker !== '' && { chunker }),
     onlyHash,
     noPin,
     ...(replicate > 0 && { replicate }),
+    ...(friends.length > 0 && { friends }),
     ...(ttlMs > 0 && { ttlMs }),
     ...(name !== '' && { name }),
     ...(forceRead && { forceRead }),

@@ -11,7 +11,7 @@ import {
   type Init,
   type PublishPathsRequest,
 } from '../../api-protocol/index.js'
-import { DpsError, toDpsError } from '../../base/index.js'
+import { DpsError, joinLabel, toDpsError } from '../../base/index.js'
 import { parseCid } from '../../content/index.js'
 import type {
   CallOptions,
@@ -185,7 +185,8 @@ export function contentService(
           if (cid !== '' || policy !== '' || ttlMs > 0)
             throw new DpsError('INVALID_ARGUMENT', 'follow: it excludes cid, policy and ttl_ms')
           call.subject = follow.label
-          const events = files.follow({ ...follow, name, timeoutMs, maxEntries }, call.options)
+          const request = { ...follow, label: joinLabel(follow), name, timeoutMs, maxEntries }
+          const events = files.follow(request, call.options)
           return map(throttleProgress(events, progressHz), eventToWire)
         }
         if (policy !== '' && ttlMs > 0) {
@@ -207,10 +208,13 @@ export function contentService(
     },
     pinRemove: {
       verb: 'manage',
-      async run({ cid, label, publisher }, call) {
+      async run({ cid, label, publisher, secret }, call) {
         if (label !== '') {
           call.subject = label
-          return await files.unpinName({ label, publisher }, call.options)
+          return await files.unpinName(
+            { label: joinLabel({ label, secret }), publisher },
+            call.options,
+          )
         }
         const root = parseCid(cid)
         const wasClusters = await pins.remove(root, call.options)

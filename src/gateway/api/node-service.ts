@@ -1,6 +1,7 @@
 /** API methods for the node itself and its peers. */
 
 import type { NodeService } from '../../api-protocol/index.js'
+import { joinLabel } from '../../base/index.js'
 import { parseCid } from '../../content/index.js'
 import { programLevel } from '../../metadata/index.js'
 import type { NodeControl } from '../services.js'
@@ -62,7 +63,8 @@ export function nodeService(
     resolveName: {
       // Admins only, because the node dials whatever addresses the caller supplies.
       verb: 'manage',
-      run: (request, { options }) => node.resolveName(request, options),
+      run: (request, { options }) =>
+        node.resolveName({ ...request, label: joinLabel(request) }, options),
     },
     swarmDisconnect: {
       verb: 'manage',

@@ -4,7 +4,8 @@
  * `GET|HEAD /v1/content/<cid>[/path]?timeoutMs=&filename=&download=` supports ranges and ETags.
  *
  * `POST /v1/content?name=&chunkSizeBytes=&chunker=&onlyHash=&noPin=&replicate=&ttlMs=&progressHz=`
- * publishes the request body. It also takes `label`, `clearsReplicate` and `clearsTtl`.
+ * publishes the request body. It also takes `friends` (separated by commas), `label`,
+ * `clearsReplicate` and `clearsTtl`.
  * The response has one line of JSON per event. If a failure occurs
  * after the first event, it is reported as the last line.
  */
@@ -107,6 +108,7 @@ const UPLOAD_PARAMETERS = [
   'onlyHash',
   'noPin',
   'replicate',
+  'friends',
   'ttlMs',
   'label',
   'clearsReplicate',
@@ -117,6 +119,7 @@ const UPLOAD_PARAMETERS = [
 function uploadOptions(query: URLSearchParams): PublishOptions {
   const name = query.get('name')
   const label = query.get('label')
+  const friends = query.get('friends')
   const chunker = query.get('chunker')
   const chunkSizeBytes = parseCount(query.get('chunkSizeBytes'), 'chunkSizeBytes')
   const replicate = parseCount(query.get('replicate'), 'replicate')
@@ -128,6 +131,7 @@ function uploadOptions(query: URLSearchParams): PublishOptions {
     onlyHash: flag(query.get('onlyHash'), 'onlyHash'),
     noPin: flag(query.get('noPin'), 'noPin'),
     ...(replicate && { replicate }),
+    ...(friends && { friends: friends.split(',') }),
     ...(ttlMs && { ttlMs }),
     ...(label && {
       label,

@@ -19,6 +19,7 @@ import {
 export const COPIES_MAX = 100
 /** Maximum number of ranges in one challenge. Each makes the holder read a whole chunk. */
 export const CHALLENGE_RANGES = 8
+/** Peers of 0.5.0 reject larger orders too. */
 const ORDER_BYTES_MAX = 512
 /** The method that asks a peer for the newest order of a name. */
 export const RESOLVE_NAME = 'resolve-name'
@@ -43,12 +44,15 @@ export interface OrderTerms {
   publishedAtMs?: number
   version?: number
   decisionsMs?: number[]
+  namedPeers?: Uint8Array | undefined
+  otherPeers?: Uint8Array | undefined
 }
 
 /** Identifies a publication whose CID can change. */
 export interface PublicationName {
   /** The publisher's peer id. */
   publisher: string
+  /** The label with the name's secret. See `joinLabel`. */
   label: string
 }
 
@@ -76,6 +80,11 @@ export interface CopyAnswer {
   witnessed?: { peerId: string; ageMs: number }[]
 }
 
+/** Checks whether a text has the form of a peer id. */
+export function isPeerId(text: string): boolean {
+  return PEER_ID.test(text)
+}
+
 /** Returns the key under which the peers that know a name announce it in the DHT. */
 export function nameKey({ publisher, label }: PublicationName): CID {
   return cidOf('chunk', sha256(Buffer.from(`dps-name:${publisher}:${label}`)))
@@ -91,7 +100,13 @@ export async function signOrder(
   terms: OrderTerms,
   sign: (bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>,
 ): Promise<CopyOrder> {
-  const order = Order.encode({ ...terms, cid: wireBytes(terms.cid.bytes) })
+  const { cid, namedPeers = new Uint8Array(), otherPeers = new Uint8Array() } = terms
+  const order = Order.encode({
+    ...terms,
+    cid: wireBytes(cid.bytes),
+    namedPeers: wireBytes(namedPeers),
+    otherPeers: wireBytes(otherPeers),
+  })
   const signature = wireBytes(await sign(Buffer.from(signedText(order))))
   return { ...terms, bytes: SignedOrder.encode({ order: wireBytes(order), signature }) }
 }
@@ -184,7 +199,7 @@ export function decodeAnswer(bytes: Uint8Array): CopyAnswer {
   )
   const state = STATES[wire.state]
   if (state === undefined) throw bad('the reply has an unknown state')
-  if (!wire.witnessed.every(({ peerId }) => PEER_ID.test(peerId)))
+  if (!wire.witnessed.every(({ peerId }) => isPeerId(peerId)))
     throw bad('the reply has an invalid peer id')
   return { ...wire, state, order: wire.order.length > 0 ? decodeOrder(wire.order) : undefined }
 }

@@ -20,6 +20,7 @@ import {
   type References,
 } from '../../store/index.js'
 import type { PinIntegrity } from '../pin-integrity.js'
+import { hasPeerList, listsPeer } from './chosen-peers.js'
 import type { CopyAnswer, CopyOrder } from './codec.js'
 import { idOfName, keyOf, type NameRecord, type OrderBook, type OrderRecord } from './order-book.js'
 import { CopySpace, type CopySpaceComponents, type SpaceReservation } from './space.js'
@@ -219,7 +220,8 @@ export class CopyHolder {
    *
    * @param request.newSurvey starts a survey. Unless the publisher itself asks, the copy is kept only
    *   if too few others can prove theirs, so that replaying an order spreads nothing
-   * @throws PERMISSION_DENIED if this node keeps nothing for the publisher, or has unpinned this
+   * @throws PERMISSION_DENIED if this node keeps nothing for the publisher or has unpinned this, or
+   *   if another peer asks and the publisher has not chosen this node
    * @throws RESOURCE_EXHAUSTED if the disk or the publisher's quota is too small
    * @throws FAILED_PRECONDITION if the order has expired, or has been replaced
    * @throws ALREADY_EXISTS if the copy is already on its way, or is not needed
@@ -266,6 +268,9 @@ export class CopyHolder {
     if (!order.cid.equals(cid))
       throw new DpsError('INVALID_ARGUMENT', 'the order is for another CID')
     const isRepair = by !== order.publisher
+    // A holder of 0.5.0 ignores the list.
+    if (isRepair && hasPeerList(order) && !listsPeer(order, this.#components.peerId))
+      throw new DpsError('PERMISSION_DENIED', 'the publisher has not chosen this node')
     const isPinned = (await references.pinOf(cid)) !== undefined
     const known = book.get(order)
     if ((isRepair && known && (await this.#holds(known))) || this.#fetching.has(keyOf(order)))

@@ -6,8 +6,9 @@
  * proofs, and replace lost ones as `planCopies` decides. Orders travel with these checks, so a renewal
  * or a withdrawal reaches every holder that is online at the same time as one that knows it.
  *
- * A copy that has never been made is made as soon as a willing peer connects. The publisher also counts
- * the copies that it can't reach, if a friend has checked them (`second-hand.ts`).
+ * Copies are offered only to the peers that the publisher has chosen (`chosen-peers.ts`). A copy that
+ * has never been made is made as soon as a willing one connects. The publisher also counts the copies
+ * that it can't reach, if a friend has checked them (`second-hand.ts`).
  *
  * Traffic is bounded: a node runs one repair at a time, and backs off while transfers fail. Nothing
  * here deletes a copy. See docs/internals/network.md#copies-on-independent-peers.
@@ -38,6 +39,7 @@ import type { PinInfo, PinStatus } from '../../read/index.js'
 import type { Pin } from '../../store/index.js'
 import type { PinIntegrity } from '../pin-integrity.js'
 import { Arrivals } from './arrivals.js'
+import { ChosenPeers, type ChosenPeersComponents } from './chosen-peers.js'
 import {
   type CopyOrder,
   decodeCheck,
@@ -56,7 +58,13 @@ import { type CopyFacts, planCopies, provenCopies } from './plan.js'
 import { OrderRecovery, type OrderRecoveryComponents } from './recovery.js'
 import { SECOND_HAND_GRACES, secondHandCopies } from './second-hand.js'
 import { SilentPeers } from './silent-peers.js'
-import { COPIES_PROTOCOL, CopySurvey, METHOD, type SurveyComponents } from './survey.js'
+import {
+  COPIES_PROTOCOL,
+  CopySurvey,
+  METHOD,
+  type SurveyComponents,
+  type SurveyedPeer,
+} from './survey.js'
 import { holdersForTicket } from './ticket-holders.js'
 import { type WithdrawalReport, watchWithdrawal } from './withdrawal-report.js'
 
@@ -85,6 +93,7 @@ const COPY_PROBLEMS = [
 export interface CopyKeeperComponents
   extends Omit<CopyHolderComponents, 'book' | 'clock' | 'integrity'>,
     Pick<OrderRecoveryComponents, 'keepFrom'>,
+    Pick<ChosenPeersComponents, 'friends'>,
     Pick<KeptNamesComponents, 'pinAdd'> {
   integrity: Pick<PinIntegrity, 'isIntact' | 'isIncomplete' | 'doubt' | 'heal' | 'onChange'>
   /** The table of orders. Its `put` must be durable. */
@@ -104,8 +113,10 @@ export interface CopyKeeperComponents
 export interface CopyWish extends Pick<OrderTerms, 'cid' | 'copies' | 'sizeBytes'> {
   /** Lifetime of the copies in milliseconds, or 0 to keep them. */
   ttlMs: number
-  /** If set, the copies are made for the order that `KeptNames.publish` has signed. */
+  /** If set, the copies are made for the order that `KeptNames.publish` has signed. It includes the secret. */
   label?: string | undefined
+  /** The peers that the person has named. If there are none, the earlier ones remain. */
+  friends?: readonly string[] | undefined
 }
 
 /** Whom a survey checks besides the known holders. */
@@ -142,6 +153,7 @@ export class CopyKeeper implements Part {
   readonly #graceMs: number
   readonly #log: Log
   readonly #book: OrderBook
+  readonly #chosen: ChosenPeers
   readonly #own: OwnOrders
   readonly #holder: CopyHolder
   readonly #stopWatchingPins: () => void
@@ -174,7 +186,8 @@ export class CopyKeeper implements Part {
     const log = components.log.child({ component: 'files', service_id: this.serviceId })
     this.#log = log
     this.#book = new OrderBook(components.table)
-    this.#own = new OwnOrders({ ...components, book: this.#book, log })
+    this.#chosen = new ChosenPeers({ ...components, book: this.#book })
+    this.#own = new OwnOrders({ ...components, book: this.#book, chosen: this.#chosen, log })
     this.#stopWatchingPins = components.integrity.onChange((cid) => {
       for (const record of this.#book.list(cid)) this.#recheck(record)
     })
@@ -211,6 +224,7 @@ export class CopyKeeper implements Part {
         ...components,
         book: this.#book,
         own: this.#own,
+        chosen: this.#chosen,
         holder: this.#holder,
         calls: this.#calls,
         onVersion: (record) => this.#schedule(record, Math.min(START_MS, graceMs / 2)),
@@ -258,21 +272,25 @@ export class CopyKeeper implements Part {
    * Orders copies of content that this node has published, replacing its earlier order, and makes the
    * missing ones now.
    *
-   * @returns the holders, and if there are too few, the reason for each other peer
+   * @returns the holders, and if there are too few, the reason for each other chosen peer that
+   *   is connected or was named
    */
-  issue({ ttlMs, label, ...wish }: CopyWish, options: AbortOptions = {}): Promise<CopyResult[]> {
+  issue(
+    { ttlMs, label, friends, ...wish }: CopyWish,
+    options: AbortOptions = {},
+  ): Promise<CopyResult[]> {
     return this.#running.run(options.signal, async (signal) => {
       const expiresAtMs = this.#components.clock.now() + (ttlMs || ORDER_MS)
       const record = label
         ? this.#book.get({ ...wish, label, publisher: this.#components.peerId })
-        : await this.#decide({ ...wish, expiresAtMs, isTtl: ttlMs > 0 })
+        : await this.#decide({ ...wish, expiresAtMs, isTtl: ttlMs > 0 }, friends)
       if (record === undefined || this.#calls === undefined) return []
       const progress = this.#progressOf(record)
       Object.assign(progress, { dueMs: performance.now() + this.#graceMs / 2, isIssuing: true })
       try {
         // Otherwise both would make the missing copies, each on other peers.
         if (progress.repair) await raceSignal(progress.repair, signal)
-        return await this.#makeAll(record, signal)
+        return await this.#makeAll(record, friends ?? [], signal)
       } finally {
         progress.isIssuing = false
         this.#sweepSoon()
@@ -281,11 +299,15 @@ export class CopyKeeper implements Part {
     })
   }
 
-  async #makeAll(record: OrderRecord, signal: AbortSignal): Promise<CopyResult[]> {
+  async #makeAll(
+    record: OrderRecord,
+    named: readonly string[],
+    signal: AbortSignal,
+  ): Promise<CopyResult[]> {
     // A person has asked for the copies now, so none of them waits for a grace period.
     record.madeCopies = 0
     await this.#updateFriends(record, signal)
-    const survey = await this.#survey(record, signal)
+    const survey = await this.#survey(record, signal, { arrived: named, searches: true })
     const { missing, targets } = planCopies(this.#factsOf(record, survey, Infinity))
     const failed = await this.#copy(record, survey, { missing, targets, signal })
     const isShort = record.shortSinceMs !== undefined
@@ -535,6 +557,7 @@ export class CopyKeeper implements Part {
       }
       const isInTurn = publisher === self || !swarm!.host.isConnected(publisher)
       if (!isInTurn || refused.has(publisher) || !this.#needsFirstCopies(record)) continue
+      if (!this.#chosen.includes(order, peerId)) continue
       try {
         await this.#newSurvey(order, [], signal).requireWilling(peerId)
         this.#recheck(record, peerId)
@@ -542,7 +565,7 @@ export class CopyKeeper implements Part {
         signal.throwIfAborted()
         const { code } = toDpsError(error)
         if (code === 'UNIMPLEMENTED') throw error
-        // A stranger costs one call, however many publications there are.
+        // An unwilling peer costs one call, however many publications there are.
         if (code === 'PERMISSION_DENIED') refused.add(publisher)
       }
     }
@@ -553,8 +576,11 @@ export class CopyKeeper implements Part {
     return this.#firstCopies(record) > 0 && this.#isShort(record)
   }
 
-  #decide(terms: Omit<OrderTerms, 'publisher' | 'sequence'>): Promise<OrderRecord> {
-    return this.#own.decide(terms, { state: { isRestoring: undefined } })
+  #decide(
+    terms: Omit<OrderTerms, 'publisher' | 'sequence'>,
+    friends?: readonly string[],
+  ): Promise<OrderRecord> {
+    return this.#own.decide(terms, { state: { isRestoring: undefined }, friends })
   }
 
   async #step(signal: AbortSignal): Promise<number | undefined> {
@@ -623,7 +649,9 @@ export class CopyKeeper implements Part {
     // A node that was restored from a backup must first have a chance to learn of its own withdrawal.
     const isInformed = record.holders.size === 0 || survey.holders.length > 0
     const { order } = record
-    if (isOwn && isInformed && (await this.#own.renew(order))) return this.#schedule(record, 0)
+    // A renewal is followed by a full survey, which the arrival of one peer must not cause.
+    const isRenewable = isOwn && isInformed && scope.searches
+    if (isRenewable && (await this.#own.renew(order))) return this.#schedule(record, 0)
     if (record.shortSinceMs === undefined || !this.#holder.isActive(order) || !isIntact) return
     const plan = planCopies(this.#factsOf(record, survey, clock.now() - record.shortSinceMs))
     const progress = this.#progressOf(record)
@@ -645,7 +673,7 @@ export class CopyKeeper implements Part {
   /** Keeps the holders repairing a publication that this node could not fetch back yet. */
   async #renewWithoutContent(record: OrderRecord, signal: AbortSignal): Promise<void> {
     await this.#own.renew(record.order)
-    const survey = this.#newSurvey(record.order, [], signal)
+    const survey = this.#newSurvey(record.order, record.holders.keys(), signal)
     await survey.showOrder([...record.holders.keys()])
     await this.#recovery.learn(survey.order)
   }
@@ -672,7 +700,7 @@ export class CopyKeeper implements Part {
 
   #newSurvey(order: CopyOrder, knownHolders: Iterable<string>, signal: AbortSignal): CopySurvey {
     const { store, swarm } = this.#components
-    return new CopySurvey({ ...swarm!, store, calls: this.#silent! }, order, {
+    return new CopySurvey({ ...swarm!, store, calls: this.#silent!, chosen: this.#chosen }, order, {
       knownHolders,
       signal,
     })
@@ -682,7 +710,7 @@ export class CopyKeeper implements Part {
   async #survey(
     record: OrderRecord,
     signal: AbortSignal,
-    { arrived, searches }: SurveyScope = { arrived: [], searches: true },
+    { arrived, searches }: SurveyScope,
   ): Promise<CopySurvey> {
     const survey = this.#newSurvey(record.order, record.holders.keys(), signal)
     survey.firstCopies = this.#progressOf(record).isIssuing ? 0 : this.#firstCopies(record)
@@ -794,7 +822,10 @@ export class CopyKeeper implements Part {
 
   #factsOf(record: OrderRecord, survey: CopySurvey, shortForMs: number): CopyFacts {
     const friends = this.#book.name(record.order)?.friends ?? []
-    const peers = survey.peers.map((peer) => {
+    // A peer that merely knows the order is checked, but is not offered a copy.
+    const counts = ({ peerId, state }: SurveyedPeer) =>
+      state !== 'accepts' || this.#chosen.includes(record.order, peerId)
+    const peers = survey.peers.filter(counts).map((peer) => {
       const hadPrevious = friends.includes(peer.peerId)
       return { ...peer, hadPrevious, failures: this.#failures.peek(peer.peerId) ?? 0 }
     })

@@ -17,6 +17,8 @@ export interface NameWish {
   copies: number | undefined
   /** Lifetime of the name in milliseconds, or 0 for no end. Undefined keeps the earlier end. */
   ttlMs: number | undefined
+  /** The peers that the person has named for the copies. If there are none, the earlier ones remain. */
+  friends?: readonly string[] | undefined
 }
 
 /** The terms of an order before it is signed. */
@@ -30,7 +32,7 @@ export type NameTerms = Omit<OrderTerms, 'publisher' | 'sequence'>
  */
 export function termsOfMove(
   previous: CopyOrder | undefined,
-  { copies, ttlMs, ...wish }: NameWish,
+  { copies, ttlMs, ...wish }: Omit<NameWish, 'friends'>,
   { nowMs, orderMs }: { nowMs: number; orderMs: number },
 ): NameTerms {
   const live = previous && endOfName(previous, nowMs) === undefined ? previous : undefined

@@ -1,5 +1,5 @@
 /** Fetches the newest version of a name, and lets go of the others. */
-import { type Clock, DpsError, humanBytes } from '../../base/index.js'
+import { type Clock, DpsError, humanBytes, splitLabel } from '../../base/index.js'
 import { formatCid } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
 import type { FetchEvent, FetchPin } from '../../read/index.js'
@@ -83,7 +83,7 @@ export class NameVersions {
     else {
       const limitBytes = follow?.sizeBytesMax ?? Infinity
       if (order.sizeBytes > limitBytes) throw tooLarge(humanBytes(order.sizeBytes), limitBytes)
-      const name = pin ? '' : follow?.name || order.label!
+      const name = pin ? '' : follow?.name || splitLabel(order.label).label
       // A pin without a record would never be retired, so the record is written first.
       const approve = async () => void (await book.put(order))
       const limits = { sizeBytesMax: order.sizeBytes, guard: guardOf(limitBytes) }
@@ -188,7 +188,8 @@ export class NameVersions {
 
   async #drop(version: OrderRecord, reason: string): Promise<void> {
     const { book, references, log } = this.#components
-    const { cid, label } = version.order
+    const { cid } = version.order
+    const { label } = splitLabel(version.order.label)
     await this.#end(version.order)
     if ((await references.dropEnded([cid])).length > 0)
       log.info({ cid: formatCid(cid), label, reason }, 'released a version of a name')

@@ -14,10 +14,12 @@ import {
   delay,
   HOUR_MS,
   isNameLabel,
+  joinLabel,
   Limit,
   MINUTE_MS,
   PacedWorker,
   RunningOperations,
+  splitLabel,
   streamEvents,
   systemTime,
   toDpsError,
@@ -29,6 +31,7 @@ import type { NameStatus } from '../../ingest/index.js'
 import type { Call, CallClient, Discovery, Host } from '../../network/index.js'
 import type { FetchEvent, NamePin, PinState } from '../../read/index.js'
 import type { PinClaim } from '../../store/index.js'
+import type { ChosenPeers } from './chosen-peers.js'
 import { type CopyOrder, nameKey, nameOf, type PublicationName } from './codec.js'
 import { claimOf, ORDER_MS } from './holder.js'
 import { NameGossip } from './name-gossip.js'
@@ -71,6 +74,8 @@ const READERS = { beginMs: 10_000, idleMs: MINUTE_MS }
 
 /** A name as `pin ls` lists it. */
 export interface ListedName {
+  /** The claimant of its pins. See `idOfName`. */
+  id: string
   /** The version that this node serves, or the newest one if it serves none. */
   cid: CID
   /** The CIDs of all versions that this node keeps. */
@@ -103,7 +108,8 @@ export interface KeptNamesComponents extends Omit<NameVersionsComponents, 'reade
       }
     | undefined
   calls: Pick<CallClient, 'call'> | undefined
-  own: Pick<OwnOrders, 'decide' | 'endOf' | 'admit'>
+  own: Pick<OwnOrders, 'decide' | 'endOf' | 'admit' | 'secretOf' | 'concealEnd'>
+  chosen: Pick<ChosenPeers, 'includes'>
   /** Called with the record of the newest version whenever it may be new. */
   onVersion(record: OrderRecord): void
 }
@@ -208,31 +214,54 @@ export class KeptNames {
   /**
    * Moves one of this node's names, after asking other peers for its newest order.
    *
+   * @param wish its label has no secret
    * @param pin pins the content, which must be stored
    * @throws INVALID_ARGUMENT if the label is not valid
    */
   publish(
-    wish: NameWish,
+    { friends, ...wish }: NameWish,
     pin: (claim: PinClaim) => Promise<unknown>,
     options: AbortOptions = {},
   ): Promise<NameStatus> {
     const { book, peerId: publisher, clock } = this.#components
     checkNameLabel(wish.label)
-    const name = { publisher, label: wish.label }
     return this.#running.run(options.signal, async (signal) => {
-      const found = await this.#askFirst(name, signal)
+      const { name, found } = await this.#ownName(wish.label, signal)
       return await this.#progressOf(name).interrupting(async () => {
         signal.throwIfAborted()
         const own = book.name(name)?.order
         const previous = (found?.order?.sequence ?? 0) > (own?.sequence ?? 0) ? found!.order : own
-        const terms = termsOfMove(previous, wish, { nowMs: clock.now(), orderMs: ORDER_MS })
+        const terms = termsOfMove(
+          previous,
+          { ...wish, label: name.label },
+          { nowMs: clock.now(), orderMs: ORDER_MS },
+        )
         await pin(claimOf({ ...terms, publisher }))
-        const record = await this.#decide(terms, found?.order)
+        const record = await this.#decide(terms, { found: found?.order, friends })
         await this.#announce(record)
         this.#background((signal) => this.#meet(record, found?.peerIds ?? [], signal))
-        return { ...statusOf(record.order), isUnchanged: terms.version === previous?.version }
+        const isUnchanged = terms.version === previous?.version
+        return { ...statusOf(record.order), ...splitLabel(name.label), isUnchanged }
       })
     })
+  }
+
+  /**
+   * Returns the name that a person on this node means by a label, and what other peers know of it. A
+   * name without a secret continues until it is removed, because its tickets must keep working.
+   */
+  async #ownName(label: string, signal: AbortSignal) {
+    const { own, peerId: publisher } = this.#components
+    const guessable = { publisher, label }
+    const name = { publisher, label: joinLabel({ label, secret: await own.secretOf(label) }) }
+    const exists = (order: CopyOrder | undefined) => order !== undefined && !order.isEnded
+    if (exists(this.orderOf(guessable)) && !exists(this.orderOf(name))) {
+      const found = await this.#askFirst(guessable, signal)
+      // This node may have been restored from a backup that is older than the removal.
+      if (found?.order?.isEnded) await this.#adopt(found.order)
+      if (exists(this.orderOf(guessable))) return { name: guessable, found }
+    }
+    return { name, found: await this.#askFirst(name, signal) }
   }
 
   /**
@@ -250,7 +279,10 @@ export class KeptNames {
     const name = { publisher, label }
     const follow = async (push: (event: FetchEvent) => unknown, signal: AbortSignal) => {
       if (publisher === peerId)
-        throw new DpsError('INVALID_ARGUMENT', `this node publishes ${label} itself`)
+        throw new DpsError(
+          'INVALID_ARGUMENT',
+          `this node publishes ${splitLabel(label).label} itself`,
+        )
       if (swarm === undefined)
         throw new DpsError(
           'UNAVAILABLE',
@@ -313,20 +345,23 @@ export class KeptNames {
   /**
    * Returns the listed name that a person means.
    *
-   * @param name without a publisher, it means the only name with that label
+   * @param name without a publisher, it means the only name with that label. Without a secret, it
+   *   means the name that has none if this node knows one, and otherwise any
    * @throws NOT_FOUND if this node doesn't keep the name, and INVALID_ARGUMENT if it is ambiguous
    */
   async find(name: PublicationName, options: AbortOptions = {}): Promise<NameRecord> {
     const { book, own, peerId } = this.#components
-    const { label, publisher } = name
-    const matching = () =>
-      this.#listed().filter(
-        ({ order }) => order.label === label && (publisher || order.publisher) === order.publisher,
-      )
+    const { publisher } = name
+    const { label, secret } = splitLabel(name.label)
+    const isExact = secret !== '' || book.name(name) !== undefined
+    const isMeant = ({ order }: NameRecord) =>
+      (isExact ? order.label === name.label : splitLabel(order.label).label === label) &&
+      (publisher || order.publisher) === order.publisher
+    const matching = () => this.#listed().filter(isMeant)
     if (matching().length === 0 && (publisher || peerId) === peerId) {
       // This node may have been restored from a backup that is older than the name.
-      const ask = (signal: AbortSignal) => this.#askFirst({ publisher: peerId, label }, signal)
-      const order = (await this.#running.run(options.signal, ask))?.order
+      const ask = (signal: AbortSignal) => this.#ownName(label, signal)
+      const order = (await this.#running.run(options.signal, ask)).found?.order
       if (order !== undefined) await own.admit(order, () => book.putName(order))
     }
     const [record, other] = matching()
@@ -435,7 +470,7 @@ export class KeptNames {
     }
     const state = named.isOwn ? 'published' : follow ? 'following' : 'copy'
     const versions = book.versions(order).map(({ order }) => formatCid(order.cid))
-    return { cid: (served ?? order).cid, versions, state, named }
+    return { id: idOfName(order), cid: (served ?? order).cid, versions, state, named }
   }
 
   /** Reports the names whose newest version this node could not take. */
@@ -459,11 +494,17 @@ export class KeptNames {
   }
 
   /** Signs and stores what a person has asked for, above an order that another peer may have. */
-  async #decide(terms: NameTerms, found?: CopyOrder): Promise<NameRecord> {
-    const { book, own, peerId: publisher } = this.#components
+  async #decide(
+    terms: NameTerms,
+    options: { found?: CopyOrder | undefined; friends?: NameWish['friends'] } = {},
+  ): Promise<NameRecord> {
+    const { book, own, chosen, peerId: publisher } = this.#components
     const name = { ...terms, publisher }
     const record = book.name(name)
-    const holders = [...(book.versions(name)[0]?.holders.keys() ?? [])]
+    const [last] = book.versions(name)
+    const holders = [...(last?.holders.keys() ?? [])].filter((id) =>
+      chosen.includes(last!.order, id),
+    )
     if (record !== undefined && holders.length > 0) record.friends = holders
     const isMove = terms.copies > 0 && record?.order.cid.equals(terms.cid) === false
     // The friends count as unproven holders, so that no other peer gets a copy in their place.
@@ -473,7 +514,7 @@ export class KeptNames {
       provenCopies: undefined,
       secondHand: undefined,
     }
-    await own.decide(terms, { found, state: isMove ? unproven : {} })
+    await own.decide(terms, { ...options, state: isMove ? unproven : {} })
     return book.name(name)!
   }
 
@@ -506,7 +547,7 @@ export class KeptNames {
 
   /** Brings the pins in line with the newest order, and tells the other peers. */
   async #update(record: NameRecord, signal: AbortSignal): Promise<void> {
-    const { book, peerId, clock } = this.#components
+    const { book, own, peerId, clock } = this.#components
     signal.throwIfAborted()
     if (record.isUnpinned) return
     const progress = this.#progressOf(record.order)
@@ -518,6 +559,7 @@ export class KeptNames {
       if (order.isTtl) this.#updateIn(record, order.expiresAtMs - clock.now())
     } else {
       await this.#versions.endAll(record)
+      await own.concealEnd(order)
       // A friend forgets a name as it forgets any other order.
       const isFriend = order.publisher !== peerId && record.follow === undefined
       if (isFriend && this.#isOld(order) && (await this.#versions.served(record)) === undefined) {
@@ -567,7 +609,7 @@ export class KeptNames {
           : Math.min(HOUR_MS, RETRY_MS.unreachable * 2 ** count)
       const atMs = performance.now()
       progress.failure = { cid: order.cid, error, count: count + 1, atMs, retryMs: atMs + pauseMs }
-      const fields = { err: error, label: order.label, publisher: order.publisher }
+      const fields = { err: error, label: statusOf(order).label, publisher: order.publisher }
       this.#components.log[count === 0 ? 'warn' : 'debug'](
         fields,
         'could not take the newest version of a name',
@@ -708,7 +750,8 @@ export class KeptNames {
 }
 
 function statusOf(order: CopyOrder): NameStatus {
-  const { publisher, label = '', version = 0, publishedAtMs = 0, copies } = order
+  const { publisher, version = 0, publishedAtMs = 0, copies } = order
+  const { label, secret } = splitLabel(order.label)
   const endsAtMs = order.isTtl && !order.isEnded ? order.expiresAtMs : 0
   return {
     publisher,
@@ -719,6 +762,8 @@ function statusOf(order: CopyOrder): NameStatus {
     copies,
     endsAtMs,
     isUnchanged: false,
+    secret: '',
+    isGuessable: secret === '',
   }
 }
 

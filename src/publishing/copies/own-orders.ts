@@ -5,11 +5,12 @@
  * signed in the knowledge of this node's last decision is later, and replaces it. Any other is earlier,
  * whatever its sequence, so the decision is signed again above it.
  */
-import { type Clock, DAY_MS, SerialQueue } from '../../base/index.js'
-import { formatCid } from '../../content/index.js'
+import { type Clock, DAY_MS, SerialQueue, splitLabel } from '../../base/index.js'
+import { formatCid, sha256 } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
 import type { References } from '../../store/index.js'
-import { type CopyOrder, type OrderTerms, signOrder } from './codec.js'
+import { type ChosenPeers, type PeerLists, peerListOf } from './chosen-peers.js'
+import { type CopyOrder, nameKey, nameOf, type OrderTerms, signOrder } from './codec.js'
 import { joinDecisions, knowsDecision } from './decisions.js'
 import { keptUntilMs, ORDER_MS } from './holder.js'
 import { type NameTerms, sequenceAfter } from './name-plan.js'
@@ -19,15 +20,26 @@ import type { NameRecord, OrderBook, OrderRecord } from './order-book.js'
 const RENEW_MS = DAY_MS
 /** Bounds a contest between two running nodes that have the same key. */
 const REASSERTIONS_MAX = 3
+const SECRET_BYTES = 16
 
 export interface OwnOrdersComponents {
   book: OrderBook
+  chosen: Pick<ChosenPeers, 'otherPeersOf'>
   references: Pick<References, 'pinOf'>
   /** Signs with this node's key. */
   sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
   peerId: string
   clock: Pick<Clock, 'now'>
   log: Log
+}
+
+interface DecisionOptions {
+  /** An order that another peer has, and that the new one must replace too. */
+  found?: CopyOrder | undefined
+  /** Stored along with the order. */
+  state?: Partial<OrderRecord>
+  /** The peers that the person has named. If there are none, the earlier ones remain. */
+  friends?: readonly string[] | undefined
 }
 
 /** Changes this node's orders, one at a time. An order with a label is the order of that name. */
@@ -42,16 +54,18 @@ export class OwnOrders {
   }
 
   /**
-   * Signs and durably stores what a person has asked for.
-   *
-   * @param options.found an order that another peer has, and that the new one must replace too
-   * @param options.state stored along with the order
+   * Returns the secret of this node's name with a label. It is random to anyone without the node's
+   * key. It derives from that key, so that a publisher that was restored from a backup older than the
+   * name still finds it, and its tickets keep working. Ed25519 signatures are deterministic.
    */
-  decide(
-    terms: NameTerms,
-    { found, state }: { found?: CopyOrder | undefined; state?: Partial<OrderRecord> } = {},
-  ): Promise<OrderRecord> {
-    const { book, peerId: publisher, clock } = this.#components
+  async secretOf(label: string): Promise<string> {
+    const signature = await this.#components.sign(Buffer.from(`dps-name-secret:${label}`))
+    return Buffer.from(sha256(signature)).toString('base64url', 0, SECRET_BYTES)
+  }
+
+  /** Signs and durably stores what a person has asked for. */
+  decide(terms: NameTerms, { found, state, friends }: DecisionOptions = {}): Promise<OrderRecord> {
+    const { book, chosen, peerId: publisher, clock } = this.#components
     return this.#queue.run(async () => {
       const known = this.#recordOf(terms)?.order
       const previous = (found?.sequence ?? 0) > (known?.sequence ?? 0) ? found : known
@@ -60,7 +74,11 @@ export class OwnOrders {
       const sources = [terms, known, found, book.get({ cid: terms.cid, publisher })?.order]
       const decisionsMs = joinDecisions([nowMs, nowMs], ...sources.map((it) => it?.decisionsMs))
       const sequence = sequenceAfter(previous, nowMs)
-      const order = await this.#sign({ ...terms, publisher, sequence, decisionsMs }, nowMs)
+      const earlier: PeerLists = previous === undefined || previous.isEnded ? {} : previous
+      const namedPeers = friends?.length ? peerListOf(terms, friends) : earlier.namedPeers
+      const next = { ...terms, publisher, sequence, decisionsMs, namedPeers }
+      const otherPeers = chosen.otherPeersOf({ ...next, otherPeers: earlier.otherPeers })
+      const order = await this.#sign({ ...next, otherPeers }, nowMs)
       const record = await book.put(order, state)
       this.#reassertions.set(this.#recordOf(order)!, 0)
       return record
@@ -74,17 +92,42 @@ export class OwnOrders {
   }
 
   /**
-   * Extends an order if that is due, and returns whether it did. The sequence rises only by one, so
-   * that a restored node can't overrule a later decision by renewing an old order.
+   * Extends an order if that is due or the chosen peers have changed, and returns whether it did. The
+   * sequence rises only by one, so that a restored node can't overrule a later decision by renewing
+   * an old order.
    */
   async renew(order: CopyOrder): Promise<boolean> {
-    const { book, clock } = this.#components
-    const ageMs = clock.now() + ORDER_MS - order.expiresAtMs
-    if (order.copies === 0 || order.isTtl || Math.abs(ageMs) <= RENEW_MS) return false
-    return await this.#queue.run(async () => {
+    const { book, chosen, clock } = this.#components
+    if (order.copies === 0) return false
+    const expiresAtMs = order.isTtl ? order.expiresAtMs : clock.now() + ORDER_MS
+    const otherPeers = chosen.otherPeersOf(order)
+    const isListed = Buffer.compare(otherPeers, order.otherPeers ?? new Uint8Array()) === 0
+    if (isListed && Math.abs(expiresAtMs - order.expiresAtMs) <= RENEW_MS) return false
+    return await this.#amend(order, { expiresAtMs, otherPeers }, (next) => book.put(next))
+  }
+
+  /**
+   * Removes the CID from the end of a name without a secret. Anyone who guesses the label is shown
+   * that order, and the same content may be published again under another name.
+   */
+  async concealEnd(order: CopyOrder): Promise<void> {
+    const { book, peerId } = this.#components
+    const cid = nameKey(nameOf(order))
+    const isRevealing = order.isEnded && !splitLabel(order.label).secret && !order.cid.equals(cid)
+    if (order.publisher === peerId && isRevealing)
+      await this.#amend(order, { cid, sizeBytes: 0 }, (next) => book.putName(next))
+  }
+
+  /** Signs and stores the successor of an order. Returns false if it has been replaced meanwhile. */
+  #amend(
+    order: CopyOrder,
+    changes: Partial<OrderTerms>,
+    store: (next: CopyOrder) => Promise<unknown>,
+  ): Promise<boolean> {
+    return this.#queue.run(async () => {
       if (this.#recordOf(order)?.order.sequence !== order.sequence) return false
-      const terms = { ...order, sequence: order.sequence + 1, expiresAtMs: clock.now() + ORDER_MS }
-      await book.put(await this.#sign(terms, order.decidedAtMs))
+      const terms = { ...order, ...changes, sequence: order.sequence + 1 }
+      await store(await this.#sign(terms, order.decidedAtMs))
       return true
     })
   }
@@ -101,7 +144,7 @@ export class OwnOrders {
     return await this.#queue.run(async () => {
       const order = (await this.#reassert(shown)) ?? (await this.#endIfUnpinned(shown))
       if (order === undefined) return void (await store())
-      const fields = { cid: formatCid(shown.cid), label: shown.label }
+      const fields = { cid: formatCid(shown.cid), label: splitLabel(shown.label).label }
       log.info(fields, 'overruled an earlier order of this node')
       return await book.put(order)
     })

@@ -1,4 +1,5 @@
 /** Explains why this node has a pin, for `pin ls`. */
+import { splitLabel } from '../../base/index.js'
 import type { PinState, PinStatus } from '../../read/index.js'
 import { claimsOf, ENDED_AT, OWNER, type Pin } from '../../store/index.js'
 import type { OrderBook, OrderRecord } from './order-book.js'
@@ -48,7 +49,7 @@ export function statusOf(
     const secondHandCopies = hasCopies ? secondHandOf(record!) : 0
     return {
       state,
-      label,
+      label: splitLabel(label).label,
       publisher: state === 'pinned' ? '' : publisher,
       copiesWanted: hasCopies ? copies : 0,
       copies: hasCopies ? provenCopies(record!, self) + secondHandCopies : 0,

@@ -23,6 +23,7 @@ import {
 import type { CallClient, Discovery, Host } from '../../network/index.js'
 import type { ChunkStore } from '../../store/index.js'
 import { storedBlocks } from '../stored-blocks.js'
+import type { ChosenPeers } from './chosen-peers.js'
 import {
   CHALLENGE_RANGES,
   type CopyAnswer,
@@ -51,6 +52,7 @@ export interface SurveyComponents {
   host: Pick<Host, 'peerId' | 'peers' | 'learn' | 'refuseOldPeer'>
   discovery: Pick<Discovery, 'findProviders'>
   calls: Pick<CallClient, 'call'>
+  chosen: Pick<ChosenPeers, 'includes'>
   reputation: Pick<Reputation, 'recordOf' | 'failed' | 'trusted'>
 }
 
@@ -61,7 +63,11 @@ export interface SurveyedPeer extends PeerFinding, Pick<CopyAnswer, 'witnessed'>
   checkedMs?: number
 }
 
-/** One round of checks for one order. This node must have the content, to verify the proofs. */
+/**
+ * One round of checks for one order. This node must have the content, to verify the proofs.
+ *
+ * A check reveals the CID, so it goes only to the publisher, the known holders and the chosen peers.
+ */
 export class CopySurvey {
   /** The newest order that any peer has shown. */
   order: CopyOrder
@@ -79,7 +85,7 @@ export class CopySurvey {
   readonly #limit = new Limit(CHECKS_AT_ONCE)
   #ranges: Promise<ChunkRange[]> | undefined
 
-  /** @param knownHolders the peers that have had a copy before */
+  /** @param knownHolders the peers that have had a copy before, or have shown the order */
   constructor(
     components: SurveyComponents,
     order: CopyOrder,
@@ -116,15 +122,14 @@ export class CopySurvey {
   }
 
   /**
-   * Also checks the nearest connected peers, and those that announce the content.
+   * Also checks the chosen peers that are connected or announce the content.
    *
    * @param options.usesDht whether to look for the latter
    */
   async search({ usesDht = true } = {}): Promise<void> {
-    const nearest = this.nearest()
-    if (nearest.length === 0) return
+    if (this.#components.host.peers().length === 0) return
     await Promise.all([
-      this.#checkNew(nearest),
+      this.#checkNew(this.nearest()),
       usesDht && this.#providers().then((providers) => this.#checkNew(providers)),
     ])
   }
@@ -155,7 +160,7 @@ export class CopySurvey {
   /**
    * Exchanges orders with peers without a challenge, which needs no content.
    *
-   * @param peerIds the peers to ask. The default is the publisher and the nearest connected peers
+   * @param peerIds the peers to ask. The default is the publisher and {@link nearest}
    * @returns the peers that have received the order
    */
   async showOrder(peerIds = [this.order.publisher, ...this.nearest()]): Promise<string[]> {
@@ -170,7 +175,8 @@ export class CopySurvey {
       )
       if (code === undefined || FINAL_CODES.includes(code)) reached.push(peerId)
     }
-    await Promise.all([...new Set(peerIds)].map((id) => this.#limit.run(() => show(id))))
+    const shown = [...new Set(peerIds)].filter((id) => this.mayAsk(id))
+    await Promise.all(shown.map((id) => this.#limit.run(() => show(id))))
     return reached
   }
 
@@ -182,10 +188,18 @@ export class CopySurvey {
     )
   }
 
-  /** Returns the connected peers with the lowest latency. */
+  /** Checks whether a peer may be shown the order. */
+  mayAsk(peerId: string): boolean {
+    const { order } = this
+    const isKnown = peerId === order.publisher || this.#knownHolders.has(peerId)
+    return isKnown || this.#components.chosen.includes(order, peerId)
+  }
+
+  /** Returns the connected peers that may be shown the order, with the lowest latency first. */
   nearest(): string[] {
     return this.#components.host
       .peers()
+      .filter(({ peerId }) => this.mayAsk(peerId))
       .sort((a, b) => (a.latencyMs ?? UNKNOWN_MS) - (b.latencyMs ?? UNKNOWN_MS))
       .slice(0, SEARCHED_MAX)
       .map(({ peerId }) => peerId)
@@ -193,6 +207,8 @@ export class CopySurvey {
 
   /** Sends a check, and takes note of a newer order. */
   async #call(peerId: string, challenge: Challenge): Promise<CopyAnswer> {
+    if (!this.mayAsk(peerId))
+      throw new DpsError('PERMISSION_DENIED', 'the publisher has not chosen this peer')
     const call = { signal: this.#signal, timeoutMs: CHECK_TIMEOUT_MS, replyBodyBytesMax: 0 }
     const request = { payload: encodeCheck(this.order, challenge, this.firstCopies) }
     const reply = await this.#components.calls.call(peerId, METHOD.checkCopy, request, call)
@@ -206,7 +222,9 @@ export class CopySurvey {
 
   async #checkNew(peerIds: readonly string[]): Promise<void> {
     const { peerId: self } = this.#components.host
-    const fresh = [...new Set(peerIds)].filter((id) => id !== self && !this.#asked.has(id))
+    const fresh = [...new Set(peerIds)].filter(
+      (id) => id !== self && !this.#asked.has(id) && this.mayAsk(id),
+    )
     for (const id of fresh) this.#asked.add(id)
     await Promise.all(fresh.map((id) => this.#limit.run(() => this.check(id))))
   }
@@ -218,7 +236,7 @@ export class CopySurvey {
     const found: string[] = []
     try {
       for await (const { peerId, addrs } of discovery.findProviders(this.order.cid, { signal })) {
-        if (peerId === host.peerId) continue
+        if (peerId === host.peerId || !this.mayAsk(peerId)) continue
         await host.learn(peerId, addrs)
         if (found.push(peerId) === SEARCHED_MAX) break
       }

@@ -17,7 +17,7 @@ export interface WithdrawalReport {
 
 /**
  * Notes the holders of these orders, before they are withdrawn. The returned function then shows the
- * withdrawals to them and to the connected peers, and reports their responses.
+ * withdrawals to them and to the other chosen peers that are connected, and reports their responses.
  *
  * @param newSurvey undefined if this node runs without a network
  */
