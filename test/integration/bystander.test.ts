@@ -4,6 +4,8 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { joinLabel } from '../../src/base/index.js'
+import { parseTicket } from '../../src/cli/api/ticket-codec.js'
 import { digestOf, discoveryKey, parseCid } from '../../src/content/index.js'
 import { Bystander } from '../support/bystander.js'
 import { publish, untilProvided } from '../support/commands.js'
@@ -77,6 +79,47 @@ test('bystander: publishing and fetching by CID reveal nothing that fetches a by
   const [told] = bystanders
   told!.received.push({ protocol: '', method: 'a person', payload: parseCid(cid).bytes })
   expect(await told!.loot(publisher.peerId)).toHaveLength(1)
+})
+
+test('bystander: following a name and making copies reveal nothing that fetches a byte', async () => {
+  const publisher = await spawnNode()
+  const env = { DPS_EXCHANGE_ALLOW: publisher.peerId }
+  const friend = await spawnNode({ bootstrap: publisher.addrs, env })
+  const follower = await spawnNode({ bootstrap: publisher.addrs })
+  await publisher.connectedTo(friend, follower)
+  const nodes = [publisher, friend, follower]
+  const bystanders = await bystandersAround(...nodes)
+  // A peer that has asked for any chunk counts as a recent reader, which may be told of new versions.
+  for (const bystander of bystanders) await bystander.loot(publisher.peerId)
+  const copies = ['--replicate', '1', '--friend', friend.peerId]
+  const publishVersion = async () => {
+    const args = ['publish', '--json', '--as', 'data', ...copies, randomFile(MIB).path]
+    const events = jsonLines((await publisher.ok(args)).stdout)
+    return events.find(({ event }) => event === 'ticket') as { ticket: string; cid: string }
+  }
+
+  const { ticket } = await publishVersion()
+  await follower.ok(['pin', 'add', ticket])
+  const { cid } = await publishVersion()
+  for (const node of [friend, follower]) {
+    await eventually('it has the second version', async () => {
+      return (await node.ok(['pin', 'ls', '--json'])).stdout.includes(cid)
+    })
+  }
+  await publish(publisher, [...copies, randomFile(MIB).path])
+
+  await untilReceived(bystanders, ADD_PROVIDER, GET_PROVIDERS, 'resolve-name')
+  await expectNoLoot(bystanders, ...nodes)
+  for (const bystander of bystanders) {
+    for (const { peerId } of nodes)
+      expect(await bystander.lootNames(peerId, publisher.peerId)).toEqual([])
+  }
+
+  // The attempts are real: the label with its secret gets an order.
+  const label = joinLabel(parseTicket(ticket) as { label: string; secret: string })
+  expect(await bystanders[0]!.lootNames(publisher.peerId, publisher.peerId, [label])).toHaveLength(
+    2,
+  )
 })
 
 test('bystander: the recipient of a ticket reveals nothing on a later network', async () => {

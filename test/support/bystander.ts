@@ -13,7 +13,13 @@ import { EXCHANGE_PROTOCOL, METHOD } from '../../src/exchange/protocol.js'
 import { encodeProvider } from '../../src/network/discovery/kad.js'
 import { type Call, CallClient, CallServer, type Host } from '../../src/network/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
+import {
+  encodeNameQuery,
+  encodeNameRequest,
+  RESOLVE_NAME,
+} from '../../src/publishing/copies/codec.js'
 import { COPIES_PROTOCOL } from '../../src/publishing/copies/survey.js'
+import { ResolveNameReply } from '../../src/wire/exchange/copies.js'
 import { startHost } from '../network/host-support.js'
 import { field, KAD_PROTOCOL } from './evil-peer.js'
 import { cleanUp } from './temp.js'
@@ -23,6 +29,7 @@ const METHODS = {
   [EXCHANGE_PROTOCOL]: Object.values(METHOD),
   [COPIES_PROTOCOL]: ['check-copy', 'list-orders', 'resolve-name'],
 }
+const COMMON_LABELS = ['data', 'docs', 'files', 'latest', 'photos', 'release', 'site', 'test']
 type Protocol = keyof typeof METHODS
 
 /**
@@ -104,6 +111,27 @@ export class Bystander {
       const present = codec.decodeHasReply(reply.payload, batch.length)
       for (const hex of batch.filter((_, i) => present[i]))
         loot.push(`the digest ${hex} from ${runs.get(hex)!.method}`)
+    }
+    return loot
+  }
+
+  /**
+   * Asks a peer for a publisher's names, with common labels and by replaying what it was asked itself.
+   *
+   * @returns a line for each attempt that is answered with an order
+   */
+  async lootNames(peerId: string, publisher: string, labels = COMMON_LABELS): Promise<string[]> {
+    const guesses = labels.flatMap((label) => [
+      encodeNameRequest({ publisher, label }),
+      encodeNameQuery({ publisher, label }, this.host.peerId),
+    ])
+    const replays = this.received.filter(({ method }) => method === RESOLVE_NAME)
+    const loot: string[] = []
+    for (const payload of [...guesses, ...replays.map(({ payload }) => payload)]) {
+      const message = { protocol: COPIES_PROTOCOL, method: RESOLVE_NAME, payload }
+      const reply = await this.call(peerId, message)
+      if (reply && ResolveNameReply.decode(reply.payload).order.length > 0)
+        loot.push(`an order for ${guesses.includes(payload) ? 'a guess' : 'a replay'}`)
     }
     return loot
   }
