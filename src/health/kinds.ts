@@ -666,7 +666,7 @@ const KINDS = {
     notifiedWith: ['disk-nearly-full', 'disk-full', ...DISK_OUTAGES],
     action: 'free-space',
     message: () =>
-      'The cluster is full: new files are rejected or get too few copies, and nothing is deleted early to free up space',
+      'The cluster is full: new files are rejected, and nothing is deleted early to free up space',
     hint: () => 'see which nodes are full: dps-node node ls',
   }),
   'copies-missing': drive<{ isAtRisk: boolean }>({

@@ -40,6 +40,7 @@ import {
   nodesOf,
   otherHoldersOf,
   partTimeNodesOf,
+  drainedNodesOf,
 } from './namespace.js'
 import type { Storage } from './storage.js'
 import { vaultReadingParts } from './vaults.js'
@@ -138,6 +139,7 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     isConnected: (peer) => host?.isConnected(peer) === true,
     nodes: () => nodesOf(metadataParts, host, peerId),
     partTimeNodes: () => partTimeNodesOf(metadataParts),
+    drainedNodes: () => drainedNodesOf(metadataParts.members.records),
     hasQuarantined: () => storage.disks.quarantinedCount > 0,
     onStored: (bytes) => metadataParts.contribution.add('storedBytes', bytes),
     keptTable: tableOf(environment, 'kept-folders'),

@@ -50,6 +50,8 @@ import {
   contentOf,
   EXTENT_BYTES,
   failureDomainsOf,
+  diskMembersOf,
+  type NodeRecord,
   folderPolicyWorker,
   type Getter,
   type History,
@@ -111,6 +113,8 @@ export interface NamespacePartsInit {
    * @default none
    */
   partTimeNodes?: () => readonly string[]
+  /** See {@link drainedNodesOf}. */
+  drainedNodes?: () => readonly string[]
   hasQuarantined?: () => boolean
   userDelays?: UserDelays
   log: Log
@@ -222,6 +226,7 @@ export function namespaceParts(init: NamespacePartsInit): NamespaceParts {
     files,
     nodes,
     partTimeNodes: init.partTimeNodes,
+    drainedNodes: init.drainedNodes,
     hasQuarantined: init.hasQuarantined,
     peerId,
     log,
@@ -436,6 +441,16 @@ export function partTimeNodesOf({
   })
 }
 
+/** Returns the names of the full-time machines and protected disks that are online and drained. */
+export function drainedNodesOf(records: readonly NodeRecord[]): string[] {
+  return records.flatMap(({ peerId, kind, state, leaving, draining }) => {
+    if (!draining || leaving || kind !== 'full-time' || state !== 'online') return []
+    // A host that is handing its files to its protected disks is not another place for a copy.
+    if (diskMembersOf(records, peerId).some((disk) => !disk.draining)) return []
+    return memberTitles(records, [peerId], { hidesPaths: true })
+  })
+}
+
 /**
  * Returns the nodes that may hold files. A node counts as online if this node can currently send
  * data to it.
@@ -482,7 +497,6 @@ export function nodesOf(
       capacityBytes,
       isCounted,
       ...(record?.kind === 'witness' && { isWitness: true }),
-      ...(record?.machine === self && peerId !== self && { isOwnDisk: true }),
       hasLosses,
       ...streaming,
     }

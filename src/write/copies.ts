@@ -22,6 +22,9 @@
  * The protected disks of this machine are "awaited" until they fail (see `ClusterNode.isAwaited`).
  * A write that needs one of them to reach `copiesMin` waits for it, even if it is silent, and fails
  * if that takes too long. Slowness alone therefore never leaves a file on a single disk.
+ *
+ * Nor does a lack of space or a drain: a write that they would leave without redundancy fails. Only
+ * offline and failed nodes can cause a file to be acknowledged with a single copy.
  */
 import type { CID } from 'multiformats/cid'
 import type { ByteWindow } from '../base/index.js'
@@ -95,7 +98,7 @@ export interface CopiesComponents {
     | 'isGood'
     | 'nameOf'
     | 'partTimeNodes'
-    | 'needsSecondCopy'
+    | 'drainPreventing'
   >
   network: Pick<FilesNetwork, 'store' | 'sync' | 'isMakingRoom' | 'membersWith' | 'openSession'>
   store: Pick<ChunkStore, 'put' | 'get' | 'has' | 'barrier'> & { room?: FreeSpaceQueue | undefined }
@@ -565,7 +568,11 @@ export class ExtentCopies {
   }
 
   get #failed(): HolderLink | undefined {
-    return this.#links.find((link) => link.failure !== undefined)
+    return this.#full ?? this.#links.find((link) => link.failure !== undefined)
+  }
+
+  get #full(): HolderLink | undefined {
+    return [...this.#links, ...this.#spares].find(({ isFull }) => isFull)
   }
 
   /** Whether any holder has unacknowledged messages for this extent. */
@@ -725,6 +732,20 @@ export class ExtentCopies {
     })
   }
 
+  /** Throws if a lack of space or a drain has left the extent without the redundancy it should have. */
+  #checkRedundant(): void {
+    const { wanted } = this.#write.init
+    const copiesMin = Math.min(2, wanted.copies, wanted.copiesMin)
+    if (this.copies >= copiesMin) return
+    if (this.#full !== undefined) throw this.#tooFewHolders()
+    const drained = this.#write.components.holderChoice.drainPreventing(copiesMin)
+    if (drained === undefined) return
+    const message = `the file was not stored, because it would have no redundancy while ${drained} is drained`
+    throw new DpsError('UNAVAILABLE', message, {
+      hint: 'end the drain with "node undrain", or finish it with "node remove"; see: dps-node node ls',
+    })
+  }
+
   async #waitFor(link: HolderLink, answer: Promise<boolean>): Promise<boolean> {
     this.#waiting.set(link, (this.#waiting.get(link) ?? 0) + 1)
     this.#write.watch(this)
@@ -766,18 +787,15 @@ export class ExtentCopies {
    * @param cids the objects in the extent. If too many holders have failed, full copies of them are
    *   sent to spare nodes
    * @throws UNAVAILABLE or RESOURCE_EXHAUSTED if the remaining holders are not enough to read the
-   *   extent. UNAVAILABLE if it has too few copies because an awaited disk took too long
+   *   extent. RESOURCE_EXHAUSTED if it has no redundancy because holders are full, and UNAVAILABLE
+   *   if that is because of a drain, or because an awaited disk took too long
    */
   async end(cids: readonly CID[]): Promise<PlacedHolder[]> {
     await this.sync()
     this.#checkReadable()
     if (this.code === undefined) await this.#replaceFailed(cids)
-    // Protected disks that are slow or full must not quietly leave new files unprotected.
     if (this.#isShort && this.#overdue !== undefined) throw this.#tooSlow()
-    const isFull = this.#links.some(({ failure }) => failure?.reason === 'DISK_FULL')
-    const copiesMin = Math.min(2, this.#write.init.wanted.copiesMin)
-    if (isFull && this.copies < copiesMin && this.#write.components.holderChoice.needsSecondCopy())
-      throw this.#tooFewHolders()
+    this.#checkRedundant()
     const others = this.#links.map((link): PlacedHolder => {
       return { peerId: link.peerId, state: this.#lacking.has(link) ? 'pending' : 'confirmed' }
     })

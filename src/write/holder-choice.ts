@@ -56,8 +56,6 @@ export interface ClusterNode {
   isCounted: boolean
   /** Set if the node is meant to store only metadata. */
   isWitness?: boolean
-  /** Set if the node is a protected disk of the local node. */
-  isOwnDisk?: boolean
   /** Whether the local node is connected to this node. */
   isOnline: boolean
   /**
@@ -121,6 +119,12 @@ export interface HolderChoiceComponents {
    * @default none
    */
   partTimeNodes?: (() => readonly string[]) | undefined
+  /**
+   * Returns the names of the full-time machines and protected disks that are online, but accept no
+   * files because they are drained.
+   * @default none
+   */
+  drainedNodes?: (() => readonly string[]) | undefined
   random?: Random
   clock?: MonotonicClock
 }
@@ -136,6 +140,7 @@ export class HolderChoice {
    * committed.
    */
   readonly partTimeNodes: () => readonly string[]
+  readonly #drainedNodes: () => readonly string[]
   readonly #random: Random
   readonly #clock: MonotonicClock
   readonly #peerId: string
@@ -156,6 +161,7 @@ export class HolderChoice {
     {
       nodes,
       partTimeNodes = () => [],
+      drainedNodes = () => [],
       random = systemRandom,
       clock = systemClock,
     }: HolderChoiceComponents,
@@ -163,6 +169,7 @@ export class HolderChoice {
   ) {
     this.#nodes = nodes
     this.partTimeNodes = partTimeNodes
+    this.#drainedNodes = drainedNodes
     this.#random = random
     this.#clock = clock
     this.#peerId = peerId
@@ -174,13 +181,13 @@ export class HolderChoice {
   }
 
   /**
-   * Checks whether this node refuses a file that full disks would leave with a single copy. That
-   * is so if it has protected disks, or is meant to store only metadata.
+   * Returns the name of a drained node, if enough nodes are online for `copies` but drains leave
+   * too few of them.
    */
-  needsSecondCopy(): boolean {
-    return this.#nodes().some(
-      ({ peerId, isWitness, isOwnDisk }) => isOwnDisk || (isWitness && peerId === this.#peerId),
-    )
+  drainPreventing(copies: number): string | undefined {
+    const drained = this.#drainedNodes()
+    const open = this.#nodes().filter((node) => node.isCounted && isPresent(node)).length
+    return open < copies && open + drained.length >= copies ? drained[0] : undefined
   }
 
   /** Makes new writes avoid a node that has failed, by default for a minute. */
@@ -327,11 +334,10 @@ export class HolderChoice {
       )
     }
     // With an overflow vault, a full node frees up space.
-    if (!this.needsSecondCopy() || nodes.some(({ roomBytes }) => roomBytes !== undefined))
-      return nodes
-    // This node would keep the only copy if too few nodes seem to have space. It asks them instead,
-    // because they may be able to free some.
-    return limitedTo(count(hasSpace) >= 2 ? hasSpace : () => true)
+    if (nodes.some(({ roomBytes }) => roomBytes !== undefined)) return nodes
+    // If too few nodes seem to have space, the write asks the full ones too. They may be able to
+    // free some, and otherwise their refusal fails the write.
+    return limitedTo(count(hasSpace) >= Math.min(2, shards) ? hasSpace : () => true)
   }
 
   #forgetAvoided(): void {

@@ -61,6 +61,12 @@ export class HolderLink {
     return this.#isBehind
   }
 
+  /** True if the holder was dropped because it has no free space. */
+  get isFull(): boolean {
+    const { reason } = this.failure ?? {}
+    return reason === 'DISK_FULL' || reason === 'MAKING_ROOM' || reason === 'OVERFLOW_AWAY'
+  }
+
   /** Whether a call to the holder is in flight. */
   get isWaiting(): boolean {
     return this.#calls > 0

@@ -101,6 +101,8 @@ export interface WritesComponents {
    * @default none
    */
   partTimeNodes?: (() => readonly string[]) | undefined
+  /** See `HolderChoiceComponents.drainedNodes`. */
+  drainedNodes?: (() => readonly string[]) | undefined
   /**
    * Returns whether this node has detected corruption on its disks. This is needed because the node
    * reports a loss only after a repair has failed.
@@ -200,9 +202,9 @@ export class Writes {
   readonly #intake: Intake
 
   constructor(components: WritesComponents) {
-    const { partTimeNodes } = components
+    const { partTimeNodes, drainedNodes } = components
     const holderChoice = new HolderChoice(
-      { nodes: () => components.nodes(), partTimeNodes },
+      { nodes: () => components.nodes(), partTimeNodes, drainedNodes },
       components,
     )
     const transactions = new WriteTransactions(components)

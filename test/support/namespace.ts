@@ -135,6 +135,8 @@ export class NamespaceWorld {
   laterMs = 0
   /** The other nodes of the cluster, with their reaction to the chunks that a put sends them. */
   others: ClusterNode[] = []
+  /** The names of the members that are online, but drained. */
+  drained: string[] = []
   self = onlineNode(SELF)
   onStore: FilesNetwork['store'] = async () => {}
   onSync: FilesNetwork['sync'] = async () => {}
@@ -293,6 +295,7 @@ export class NamespaceWorld {
     const writes = new Writes({
       ...common,
       nodes: () => [this.self, ...this.others],
+      drainedNodes: () => this.drained,
       hasQuarantined: () => this.hasQuarantined,
     })
     const shared = { ...common, writes, garbageBudget: new GarbageBudget(references.uncollected) }

@@ -94,9 +94,9 @@ test('holder choice: nodes with more free space get more files', () => {
   expect(share).toBeLessThan(1)
 })
 
-test('holder choice: a full node is never chosen, and a nearly full one only if there is no other', () => {
+test('holder choice: a full or nearly full node is chosen only if there is no other', () => {
   const full = node('full', { freeBytes: 0 })
-  const nearlyFull = node('nearly', { freeBytes: 1e6 })
+  const nearlyFull = node('nearly', { freeBytes: 1e7 })
   const nodes = [node('self'), full, nearlyFull, node('a'), node('b')]
   const { next, choice } = choiceOf(nodes)
   const chosen = new Set(Array.from({ length: 20 * GROUP_FILES }, next).flat())
@@ -106,7 +106,7 @@ test('holder choice: a full node is never chosen, and a nearly full one only if 
     { peerId: 'b', isUsed: true },
     { peerId: 'nearly', isUsed: true },
   ])
-  expect(choiceOf([node('self'), full]).next()).toEqual([])
+  expect(choiceOf([node('self'), full]).next()).toEqual(['full'])
 })
 
 test('holder choice: the copies are in different zones', () => {

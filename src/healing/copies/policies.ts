@@ -432,7 +432,10 @@ export function freeSpaceUnder(name: string, input: BacklogInput): number {
     return { ...disk, freeBytes: disk.freeBytes + deadBytes }
   })
   const policy = policyOf(name)
-  const copiesMin = policy.minCopies ?? Math.min(2, policy.shards, disks.length)
+  const drained = [...members.values()].filter(
+    ({ kind, answers, leaves, overlaps }) => kind === 'full-time' && answers && leaves && !overlaps,
+  )
+  const copiesMin = policy.minCopies ?? Math.min(2, policy.shards, disks.length + drained.length)
   return writableBytes(disks, policy, { copies: copiesWanted([name], policyOf), copiesMin })
 }
 
