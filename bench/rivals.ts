@@ -67,7 +67,8 @@ export async function run(): Promise<void> {
 function ownServers(): Server[] {
   const coded = async () => {
     const nodes = await startCluster(COPIES)
-    const apply = () => nodes[0]!.client.durability.applyPolicy({ path: '/', policy: '2+1' })
+    const apply = () =>
+      nodes[0]!.client.durability.applyPolicy({ path: '/', policy: '2+1', force: true })
     await until('all nodes have reported their space', () => apply().then(Boolean, () => false))
     return serverOf(nodes)
   }

@@ -406,6 +406,14 @@ groups:
           summary: "A conversion, a retirement or a change of policy has stopped for lack of free space."
           description: 'For the place and the remedy, run `dps-node status`.'
 
+      - alert: DpsDrainStalled
+        expr: max by (job, code) (dps_problem{code="drain-stalled"}) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "No file has left a drained machine for two minutes."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
       - alert: DpsDriveFull
         expr: max by (job, code) (dps_problem{code="drive-full"}) > 0
         for: 30s

@@ -92,6 +92,11 @@ const ERROR_REASONS = {
    * retried later.
    */
   OVERFLOW_AWAY: 'any node',
+  /**
+   * Existing files would tolerate fewer failures after the change, and the message lists them.
+   * Nothing was changed. Repeat the call with `force` to continue.
+   */
+  REDUCES_REDUNDANCY: 'any node',
   /** The change would exceed a folder's quota. */
   QUOTA_EXCEEDED: 'any node',
   /** The change would affect a folder that is read-only for the caller. Nothing was changed. */
@@ -137,6 +142,7 @@ const ERROR_REASONS = {
  * - PINS_NOT_MOVED: the drive's files have left a disk that is being retired, but some pins can't
  * - OTHER_FORMAT: stored data or a peer uses a different format version. Nothing was changed
  * - DISK_FULL, QUOTA_EXCEEDED: a disk is full, or a folder's quota would be exceeded
+ * - REDUCES_REDUNDANCY: existing files would tolerate fewer failures. Repeat the call with `force`
  * - READ_ONLY_FOLDER: the change would affect a folder that is read-only for the caller
  * - MAKING_ROOM: a disk is full, but its node is freeing space. Only other nodes receive this
  *   reason

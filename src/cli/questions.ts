@@ -1,6 +1,7 @@
 /** Prompts the user, and reads answers from the terminal or a pipe. */
-import { DpsError } from '../base/index.js'
+import { DpsError, toDpsError } from '../base/index.js'
 import type { CommandContext } from './api/context.js'
+import { shown } from './output/format.js'
 
 /**
  * Maximum number of characters to read while looking for the end of a line. This is far longer than
@@ -111,5 +112,36 @@ export async function confirmLoss(
   if (force) context.noteAsIs(`warning: ${warning}`)
   else if (!(await isConfirmed(context, `${warning}\ncontinue?`))) {
     throw new DpsError('FAILED_PRECONDITION', warning, { hint: `${outcome}; ${hint}` })
+  }
+}
+
+/**
+ * Asks whether to repeat a call with `force`, after the node has refused it because existing files
+ * would lose redundancy.
+ *
+ * @param yes true if the user passed `--yes`
+ * @throws `error` if it has another reason, FAILED_PRECONDITION unless the user confirms
+ */
+export async function confirmReduction(
+  context: CommandContext,
+  error: unknown,
+  yes: boolean,
+): Promise<void> {
+  const { reason, message } = toDpsError(error)
+  if (reason !== 'REDUCES_REDUNDANCY') throw error
+  await confirmLoss(context, { warning: shown(message), force: yes, hint: 'continue with: --yes' })
+}
+
+/** Makes a call that may reduce redundancy, and repeats it after {@link confirmReduction}. */
+export async function askingIfReduced<T>(
+  context: CommandContext,
+  { yes }: { yes?: unknown },
+  call: (choice: { force: boolean }) => Promise<T>,
+): Promise<T> {
+  try {
+    return await call({ force: false })
+  } catch (error) {
+    await confirmReduction(context, error, yes === true)
+    return await call({ force: true })
   }
 }

@@ -264,7 +264,7 @@ export type S3KeyControl = Pick<S3Keys, 'create' | 'list' | 'remove' | 'find'>
 /** Returns how many additional bytes of files the cluster can store thanks to this node. */
 export type AddedSpace = (call?: CallOptions) => Promise<number | undefined>
 export type BalanceControl = Pick<Balancer, 'status' | 'run'>
-export type DrainControl = Pick<Drains, 'drain' | 'undrain'>
+export type DrainControl = Pick<Drains, 'drain' | 'undrain' | 'checkWitness'>
 export interface DiskControl {
   list(call?: CallOptions): Promise<DiskStatus[]>
   /** Returns the connections to the members of the protected disks. */
@@ -293,7 +293,7 @@ export interface DiskControl {
   /** Moves all chunks off a disk, yielding progress until the disk is empty. */
   retire(
     disk: string,
-    call?: CallOptions & { mustBeOpen?: boolean; mayLeavePins?: boolean },
+    call?: CallOptions & { mustBeOpen?: boolean; mayLeavePins?: boolean; force?: boolean },
   ): AsyncIterable<{
     path: string
     movedBytes: number

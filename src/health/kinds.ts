@@ -658,6 +658,19 @@ const KINDS = {
     hint: () =>
       'this continues by itself once you delete files and empty the trash, or add a disk: dps-node disk add DIR',
   }),
+  'drain-stalled': drive<Named & Caused & { leftBytes: number }>({
+    summary: 'No file has left a drained machine for two minutes.',
+    title: 'A drain makes no progress',
+    id: 'drain-stalled/MACHINE',
+    detectionMs: MOVE_STUCK_MS,
+    serviceId: 'files',
+    delayMs: HOUR_MS,
+    notifiedWith: [...OUTAGES, 'no-space-to-move'],
+    action: 'review',
+    message: ({ name, leftBytes, cause }) =>
+      `${humanBytes(leftBytes)} of files can't be moved off ${name}: ${cause.message}`,
+    hint: FROM_CAUSE.hint,
+  }),
   'drive-full': drive({
     summary: 'Too few machines have free space for new files.',
     title: 'The drive is full',

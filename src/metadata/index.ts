@@ -78,6 +78,7 @@ export {
   type FileId,
   failuresToleratedByPolicies,
   failuresToleratedByPolicy,
+  failuresToleratedOn,
   faultyColdContents,
   firstStoredAs,
   type GroupHolder,

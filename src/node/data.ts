@@ -34,13 +34,13 @@ import { offlineNetwork, type SessionWrapper, SwarmNetwork } from '../read/index
 import { type Environment, tableOf } from './environment.js'
 import type { MetadataPlane } from './metadata.js'
 import {
+  drainedNodesOf,
   hashHere,
   isPrivateHere,
   namespaceParts,
   nodesOf,
   otherHoldersOf,
   partTimeNodesOf,
-  drainedNodesOf,
 } from './namespace.js'
 import type { Storage } from './storage.js'
 import { vaultReadingParts } from './vaults.js'

@@ -360,6 +360,7 @@ export function durabilityPlane(
     ...reading,
     peerId,
     isDiskMember: settings.diskOf !== undefined,
+    clock: systemTime.clock,
     metadata,
     state: metadataParts.state,
     overview,

@@ -246,7 +246,7 @@ export async function gatewayPlane(environment: Environment, init: GatewayPlaneI
       },
       retire: (
         disk: string,
-        call?: CallOptions & { mustBeOpen?: boolean; mayLeavePins?: boolean },
+        call?: CallOptions & { mustBeOpen?: boolean; mayLeavePins?: boolean; force?: boolean },
       ) => retireDisk({ disks, protectedDisks, balancer, collector, state, peerId }, disk, call),
     },
   }

@@ -127,6 +127,19 @@ export function changeOf(before: CapacityInput, after: CapacityInput): CapacityC
   }
 }
 
+/** Compares two sets of disks by what determines the redundancy of the drive's files. */
+export function protectionChangeOf(before: CapacityInput, after: CapacityInput) {
+  const { policyOf, groups } = before
+  const { scheme, disks } = capacityOf(after)
+  const changed: PolicyLookup = (name) =>
+    name === DEFAULT_POLICY ? { ...policyOf(name), ...scheme } : policyOf(name)
+  return {
+    policies: groups.flatMap(({ policies }) => policies),
+    before: { policyOf, nodes: capacityOf(before).disks.length },
+    after: { policyOf: changed, nodes: disks.length },
+  }
+}
+
 /** Takes the space for more pins from the disks, in proportion to their free space. */
 export function withPins(input: CapacityInput, pinBytes: number): CapacityInput {
   const allFreeBytes = input.disks.reduce((sum, { freeBytes }) => sum + freeBytes, 0)

@@ -42,6 +42,7 @@ import {
 } from '../base/index.js'
 import {
   type Collector,
+  checkDriveRedundancy,
   type Drains,
   diskIdOfMember,
   type ExtentOverview,
@@ -82,6 +83,7 @@ import {
   changeOf,
   checkSpace,
   otherMachines,
+  protectionChangeOf,
   type Room,
   storesFiles,
   withPins,
@@ -836,7 +838,7 @@ export class ProtectedDisks {
    */
   async *retire(
     name: string,
-    { mustBeOpen, mayLeavePins, ...options }: RetireOptions = {},
+    { mustBeOpen, mayLeavePins, force, ...options }: RetireOptions = {},
   ): AsyncGenerator<RetireProgress & { change?: CapacityChange }> {
     const { cluster, runtime, pins } = this.#components
     const { disk, peerId, path } = this.#find(name)!
@@ -867,6 +869,8 @@ export class ProtectedDisks {
         const isRewritten =
           schemeText(capacityOf(after).scheme) !== schemeText(before.policyOf(DEFAULT_POLICY))
         checkSpace(after, isRewritten ? 'rewrite' : 'move')
+        const view = await cluster.metadata.read(options)
+        await checkDriveRedundancy(view, protectionChangeOf(before, after), { ...options, force })
         // The check leaves out the pins, because they get only the space that the drive can spare.
         const pinBytes = (await pins.usedBytes(options)).get(peerId!) ?? 0
         const { usableBytes: afterBytes } = capacityOf(withPins(after, pinBytes))
@@ -940,7 +944,10 @@ export class ProtectedDisks {
     await this.#applyPolicy(options)
     await this.#applyRole(options)
     let totalBytes = 0
-    for await (const { leftBytes } of this.#components.drains.drain(peerId, options)) {
+    for await (const { leftBytes } of this.#components.drains.drain(peerId, {
+      ...options,
+      force: true,
+    })) {
       totalBytes = Math.max(totalBytes, leftBytes)
       yield totalBytes - leftBytes
     }

@@ -62,6 +62,28 @@ export function needsRewrite(
 }
 
 /**
+ * Checks whether erasure-coded extents must be rewritten as full copies for a drain to finish,
+ * because too few nodes stay for each slice to have its own.
+ *
+ * @param staying the number of nodes that store files and are not drained, including offline ones
+ */
+export function isStranded(
+  {
+    holders,
+    needed,
+  }: {
+    needed: number
+    holders: readonly { peerId: string; state: string; isSpare?: boolean | undefined }[]
+  },
+  isDrained: (peerId: string) => boolean,
+  staying: number,
+): boolean {
+  if (needed === 0 || staying === 0) return false
+  const slices = regularHolders(holders)
+  return staying < slices.length && slices.some(({ peerId }) => isDrained(peerId))
+}
+
+/**
  * Returns the erasure code that these policies call for, or undefined if they have none or there
  * are too few nodes for it.
  */

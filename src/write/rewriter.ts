@@ -1,6 +1,6 @@
 /**
  * The background worker that rewrites stored data. It erasure-codes the extents of small files,
- * converts between replication and erasure coding when policies change, splits and joins large
+ * converts between replication and erasure coding when policies or drains call for it, splits and joins large
  * files, reclaims the space of removed files (`compaction.ts`), and removes purged data from slices
  * and segments.
  *
@@ -81,6 +81,7 @@ import {
   checkSpaceToJoin,
   compactionOf,
   copiesOfRewrite,
+  isStranded,
   needsRewrite,
   needsSegments,
   possibleCode,
@@ -373,16 +374,15 @@ export function rewriter(
   function extentJobs(view: View, index: Extents): ExtentJob[] {
     const policyOf = policiesOf(view)
     const nodes = takers()
+    const staying = stayingNodes()
+    const isDue = (group: Parameters<typeof needsRewrite>[0] & Parameters<typeof isStranded>[0]) =>
+      needsRewrite(group, policyOf, nodes) ||
+      isStranded(group, (peerId) => isDrained(view, peerId), staying)
     let low = lowNodes()
     const isPressed = (of: ExtentGroup | ExtentRecord) =>
       peersOf(of).some((peerId) => low.has(peerId))
     const groups = new Set(
-      index
-        .groups()
-        .filter(
-          (group) =>
-            needsRewrite(group, policyOf, nodes) || (group.hasDeadBytes && isPressed(group)),
-        ),
+      index.groups().filter((group) => isDue(group) || (group.hasDeadBytes && isPressed(group))),
     )
     const limit = groups.size * LOOKED_AT_MAX
     const numbers = index.extentsIn(groups, limit, skipped)
@@ -404,7 +404,7 @@ export function rewriter(
         needed: coding?.needed ?? 0,
         policies: policyNamesOf(record),
       }
-      const isOnlyForSpace = !needsRewrite(group, policyOf, nodes)
+      const isOnlyForSpace = !isDue(group)
       const waitMs = coding === undefined && sizeBytes < EXTENT_BYTES ? QUIET_MS : 0
       // The key includes the erasure code, because a policy's code can change too, and the number
       // of nodes, so that an added disk ends the backoff.
@@ -525,6 +525,11 @@ export function rewriter(
     return new Set(nodes.flatMap(({ peerId, isOnline }) => (isOnline ? peerId : [])))
   }
 
+  /** Returns the number of nodes that store files and are not drained, including offline ones. */
+  function stayingNodes(): number {
+    return components.writes.nodes().filter(({ isCounted }) => isCounted).length
+  }
+
   function storing(): ClusterNode[] {
     return components.writes.nodes().filter(({ isCounted, isOnline }) => isCounted && isOnline)
   }
@@ -622,7 +627,7 @@ export function rewriter(
       return true
     }
     const code = possibleCode(policies, policiesOf(view), takers(record.coding && peersOf(record)))
-    const counted = components.writes.nodes().filter(({ isCounted }) => isCounted).length
+    const counted = stayingNodes()
     const isPurged = record.coding?.slices.some((fileId) => purgeOf(view, fileId) !== undefined)
     // Wait until an offline or full node can store its slice, because full copies would take twice
     // the space in the meantime.
@@ -633,7 +638,9 @@ export function rewriter(
     const isCoded = code !== undefined && isWorthCoding(blocks, code)
     if (!isCoded && record.coding === undefined) return code === undefined
     const members = record.holders.filter(({ peerId }) => isMember(view, peerId))
-    const copies = copiesOfRewrite(view, policies, copiesOn(record, members))
+    // A drain may leave fewer nodes than the extent has copies now.
+    const copiesMax = members.some(({ peerId }) => isDrained(view, peerId)) ? counted : Infinity
+    const copies = copiesOfRewrite(view, policies, Math.min(copiesOn(record, members), copiesMax))
     const inPlace = inPlaceOf(record, isCoded ? code.data : 1)
     // Without enough members for the code, full copies would take more space than they free.
     if (isOnlyForSpace && inPlace === undefined) return false
@@ -733,6 +740,16 @@ function policyNamesOf({ policies }: ExtentRecord): string[] {
  */
 function isMember(view: View, peerId: string): boolean {
   return readNode(view, peerId)?.state !== 'removed'
+}
+
+/** Checks whether a member has to hand its files to the others. */
+function isDrained(view: View, peerId: string): boolean {
+  const record = readNode(view, peerId)
+  return (
+    record !== undefined &&
+    record.state !== 'removed' &&
+    (record.draining || record.kind === 'witness')
+  )
 }
 
 /** Checks whether too few nodes for `shards` copies or slices have the given free space. */

@@ -177,7 +177,9 @@ test('policy apply: reports files that are unchanged because identical content h
   const { metadata, put, cli } = await clusterOf(...three)
   metadata.state.run({ type: 'mkdir', place: place('/f'), attributes: ATTRIBUTES, parents: true })
   const heldBack = async (path: string, policy: string) =>
-    /note: (.*) stored as before/.exec((await cli(['policy', 'apply', path, policy])).stderr)?.[1]
+    /note: (.*) stored as before/.exec(
+      (await cli(['policy', 'apply', path, policy, '--yes'])).stderr,
+    )?.[1]
   put('/f/alone', 'default')
   put('/f/twin1', 'default', 'twins')
   put('/f/twin2', 'default', 'twins')
@@ -191,4 +193,59 @@ test('policy apply: reports files that are unchanged because identical content h
   expect(await heldBack('/f', '1-copies')).toBe('3 files, for example /f/again, (27 B) are')
   expect(await heldBack('/f', '3-copies')).toBeUndefined()
   expect(await heldBack('/f/again', '2-copies')).toBe('/f/again (9 B) is')
+})
+
+async function withFiles(members = three) {
+  const cluster = await clusterOf(...members)
+  for (const path of ['/f', '/f/own', '/empty'])
+    cluster.metadata.state.run({
+      type: 'mkdir',
+      place: place(path),
+      attributes: ATTRIBUTES,
+      parents: true,
+    })
+  await cluster.run('apply', '/f/own', 'public')
+  cluster.put('/f/a', 'default')
+  cluster.put('/f/b', '2-copies')
+  cluster.put('/f/own/c', 'default')
+  return cluster
+}
+
+test.for([
+  [['set', 'default', '--replicas', '1'], 'would have no redundancy: /f/a'],
+  [
+    ['set', 'public', '--replicas', '2', '--announce'],
+    'only 1 machine or disk instead of 2: /f/own/c',
+  ],
+  [['apply', '/', '2+1'], 'only 1 machine or disk instead of 2: /f/a'],
+  [['apply', '/f', '1-copies'], 'would have no redundancy: /f/a'],
+  [['apply', '/f/b', '1-copies'], 'would have no redundancy: /f/b'],
+] as const)('policy %j: lists the files that lose redundancy, and asks', async ([argv, list]) => {
+  const { run, cli, metadata } = await withFiles()
+  const { length } = metadata.commands
+  const [code, error, hint] = await run(...argv)
+  expect([code, metadata.commands.length]).toEqual([1, length])
+  expect(error).toMatch(new RegExp(`removes copies of 1 file .*${list}$`))
+  expect(hint).toContain('--yes')
+  const answering = (text: string) =>
+    cli(['policy', ...argv], { stdinTty: true, stdin: [Buffer.from(text)] })
+  expect([(await answering('n\n')).code, metadata.commands.length]).toEqual([1, length])
+  expect([(await answering('y\n')).code, metadata.commands.length]).toEqual([0, length + 1])
+})
+
+test('policy rm and inheriting ask too, as does a change that affects only the trash', async () => {
+  const { run, metadata } = await withFiles([...three, member('d')])
+  await run('set', 'default', '--replicas', '4')
+  expect((await run('rm', 'default'))[1]).toMatch(/instead of 3: \/f\/a$/)
+  await run('apply', '/f/b', '4-copies')
+  expect(await run('rm', 'default', '--yes')).toEqual(['removed the policy default'])
+  expect((await run('apply', '/f/b', 'default'))[1]).toMatch(/instead of 3: \/f\/b$/)
+  metadata.state.run({ type: 'remove', place: place('/f/a'), recursive: false, by: 'a' })
+  expect((await run('set', 'default', '--replicas', '1'))[1]).toContain('/f/a (earlier version)')
+})
+
+test('policy set and apply do not ask if no file loses a copy', async () => {
+  const { cli } = await withFiles(three.slice(0, 2))
+  for (const argv of ['apply /empty 1-copies', 'set new --replicas 1', 'set default --replicas 2'])
+    expect((await cli(['policy', ...argv.split(' ')])).code, argv).toBe(0)
 })

@@ -448,7 +448,7 @@ describe('the last copies of files', () => {
 
   test('cluster remove lists them and asks for confirmation, and a cached copy is saved', async () => {
     const [reader, holder, other] = (await startPeers(3)) as [LocalPeer, LocalPeer, LocalPeer]
-    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
+    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies', force: true })
     const [old, film] = [randomBytes(MIB, 1), randomBytes(MIB, 2)]
     for (const bytes of [old, film]) await holder.client.put(bytes, '/film')
     expect(await isHeldBy(holder, '/film')).toBe(true)
@@ -496,7 +496,7 @@ describe('the last copies of files', () => {
     const cli = (line: string) => runCli(['--data-dir', other.dataDir, ...line.split(' ')])
     const exits = (line: string, code: number) =>
       eventually(`${line} exits with ${code}`, async () => (await cli(line)).code === code, slowly)
-    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
+    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies', force: true })
     for (const path of ['/x', '/y']) await holder.client.put({ text: path }, path)
     await holder.node.stop()
     await exits('repair ls', 3)
@@ -514,7 +514,7 @@ describe('the last copies of files', () => {
     const [other, , holder] = (await startPeers(3)) as [LocalPeer, LocalPeer, LocalPeer]
     const cli = (line: string) => runCli(['--data-dir', other.dataDir, ...line.split(' ')])
     const put = ({ client }: LocalPeer, path: string) => client.put({ text: path }, path)
-    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })
+    await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies', force: true })
     for (const path of ['/removed', '/again']) await put(holder, path)
     await holder.client.history.seal({})
     await holder.client.namespace.removePath({ path: '/removed' })
@@ -540,7 +540,7 @@ describe('the last copies of files', () => {
     const { client } = survivor
     const film = randomBytes(4 * MIB, 1)
     await client.put(film, '/film')
-    await client.durability.applyPolicy({ path: '/', policy: '2+1' })
+    await client.durability.applyPolicy({ path: '/', policy: '2+1', force: true })
     const placedMib = async () =>
       (await client.durability.listNodes({})).nodes.map(({ placedBytes }) => placedBytes / MIB)
     await eventually(

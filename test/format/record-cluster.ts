@@ -123,7 +123,7 @@ function hideThisMachine(): void {
 async function addFiles(home: Home): Promise<Pick<ClusterFacts, 'tree' | 'published'>> {
   const source = join(RECORDED_AT, 'source')
   await home.ok('mkdir -p /files/coded')
-  await home.ok('policy apply /files/coded 2+1')
+  await home.ok('policy apply /files/coded 2+1 --yes')
   writeTree(source, {
     'coded/large': chunks(20, 0),
     'cold/large': chunks(3, 100),

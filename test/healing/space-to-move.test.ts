@@ -177,7 +177,7 @@ test('policy set: refuses a conversion that does not fit, but not one that frees
   })
   for (const peerId of 'ab') copies.set(peerId, space(0))
   copies.set('c', space(800 * MIB, 0))
-  await policies.set('default', { ...TWO_COPIES, shards: 1 })
+  await policies.set('default', { ...TWO_COPIES, shards: 1 }, { force: true })
   await expect(policies.set('default', { ...TWO_COPIES, shards: 3 })).rejects.toThrow(
     '224 MiB more',
   )

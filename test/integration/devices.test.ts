@@ -178,7 +178,11 @@ test.skipIf(!canMakeHomes())(
     ])
     const { token } = JSON.parse((await hub.ok(['cluster', 'invite', '--json'])).stdout)
     await nas.ok(['cluster', 'join', '--full-time', token])
-    await eventually('a witness', () => hub.ok(['node', 'set', 'hub', '--witness']), SLOWLY)
+    await eventually(
+      'a witness',
+      () => hub.ok(['node', 'set', 'hub', '--witness', '--yes']),
+      SLOWLY,
+    )
     const laptop = await pairDevice(nas, { prefix: internet.home('cafe').prefix })
     await eventually('a relayed connection', async () => {
       const { node, relay } = await statusOf(laptop)

@@ -77,6 +77,7 @@ test('documentation: the commands in the user guides work as written', async () 
   const problems: string[] = []
   const adapt = replacing({
     'http://127.0.0.1:4180/ca.crt': `${cluster.nodes[0]!.api}/ca.crt`,
+    'node remove laptop': 'node remove laptop --yes',
     'add /mnt/big/dps': 'add /mnt/big/dps --capacity 1G',
     '/mnt/big': tempDir(),
   })

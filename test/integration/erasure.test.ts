@@ -116,7 +116,7 @@ test('erasure: a lost slice is reconstructed', async () => {
   expect((await describeTree(out)).get('0')).toEqual(original.get('0'))
 
   const { cid } = await stat()
-  await second.ok(['policy', 'apply', '/folder/0', '2-copies'])
+  await second.ok(['policy', 'apply', '/folder/0', '2-copies', '--yes'])
   const isWhole = async () => (await stat()).holders.length === 2
   await eventually('two whole copies replace the slices', isWhole, { timeoutMs: 180_000 })
   expect(await stat()).toMatchObject({ cid, policy: '2-copies', failuresTolerated: 1 })

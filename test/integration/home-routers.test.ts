@@ -185,7 +185,7 @@ test.skipIf(!hasHomes)('a link made at home has the public URL of a current memb
   expect(stdout).toContain(`${url}/#share=`)
   expect(stderr).not.toContain('only on this machine')
 
-  await home.ok(['node', 'remove', server.peerId])
+  await home.ok(['node', 'remove', server.peerId, '--yes'])
   expect((await home.ok(['share', '/photo'])).stdout).not.toContain(url)
 })
 

@@ -64,7 +64,7 @@ test('private CIDs: no pin or announcement exposes a file, on its holder or on a
   const [a, b] = [await startMachine('a'), await startMachine('b')]
   await b.ok(['cluster', 'join', '--full-time', await invite(a)])
   await a.ok(['policy', 'set', 'single', '--replicas', '1'])
-  await a.ok(['policy', 'apply', '/', 'single'])
+  await a.ok(['policy', 'apply', '/', 'single', '--yes'])
   const { cid } = await putPrivate(a, 'tax.pdf')
   const [chunk] = jsonLines((await a.ok(['stat', '--chunks', '--json', '/tax.pdf'])).stdout)
   for (const node of [a, b]) {

@@ -150,7 +150,7 @@ describe('readable files regain their redundancy', { timeout: TIMEOUT_MS }, () =
   test('and a machine that returns still saves the others', async () => {
     const [a, b, c] = await startCluster()
     const files = new Files()
-    await a.ok(['policy', 'apply', '/', '2+1'])
+    await a.ok(['policy', 'apply', '/', '2+1', '--yes'])
     await importPhotos(a, files)
     await a.ok(['rm', '/photos/1', '/photos/2'])
     // The edited video shares the segment of the original, but not its first stripe.
@@ -189,7 +189,7 @@ describe('readable files regain their redundancy', { timeout: TIMEOUT_MS }, () =
   test('if one slice is left, and the other chunks are only in a cache', async () => {
     const [a, b, c] = await startCluster()
     const files = new Files()
-    await a.ok(['policy', 'apply', '/', '2+1'])
+    await a.ok(['policy', 'apply', '/', '2+1', '--yes'])
     await importPhotos(a, files)
     // It is too large for a bundle, so it gets an extent of its own.
     const video = randomBytes(20 * MIB, 1)

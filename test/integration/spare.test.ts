@@ -115,7 +115,7 @@ test('an old server keeps its newer files even if the spare was replaced after i
   await desktop.ok(['cluster', 'recover', '--force'])
   const nas = await startMachine('nas')
   await nas.ok(['cluster', 'join', '--full-time', await invite(desktop)])
-  await nas.ok(['node', 'remove', 'desktop', '--keep-access'])
+  await nas.ok(['node', 'remove', 'desktop', '--keep-access', '--yes'])
   await desktop.stop()
 
   await server.start()

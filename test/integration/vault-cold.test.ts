@@ -55,7 +55,7 @@ test('a node with a 256 MiB disk stores more under a cold policy, reads it back,
     VAULT,
   ])
   await node.ok(['mkdir', '/archive'])
-  await node.ok(['policy', 'apply', '/archive', 'archive'])
+  await node.ok(['policy', 'apply', '/archive', 'archive', '--yes'])
 
   for (let n = 0; n < FILES; n++) await put(node, `/archive/${n}`, randomBytes(FILE_BYTES, n))
   const status = async () => JSON.parse((await node.ok(['vault', 'ls', '--json'])).stdout)

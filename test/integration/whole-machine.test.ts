@@ -209,7 +209,7 @@ test('a spare is not complete while files are only in a vault', {
   await desktop.ok(['cluster', 'join', await invite(server)])
   await new TestVault().addTo(server)
   await server.ok(`policy set old --replicas 1 --cold-after 1s --vault ${VAULT}`.split(' '))
-  await server.ok(['policy', 'apply', '/', 'old'])
+  await server.ok(['policy', 'apply', '/', 'old', '--yes'])
   const files = new Files()
   await files.put(server, 2 * MIB)
   const partial = /desktop keeps a partial spare copy as of .*, without 2.0 MiB of files that/

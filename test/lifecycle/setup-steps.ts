@@ -76,7 +76,7 @@ export const SETUP_STEPS: Record<string, Step> = {
       ),
     async run(home, name) {
       const disk = home.disk(name)
-      if (await unlessFull(home, ['disk', 'retire', disk.folder])) home.removeDisk(disk)
+      if (await unlessFull(home, ['disk', 'retire', disk.folder, '--yes'])) home.removeDisk(disk)
       await untilHealthy(home)
     },
   },

@@ -129,26 +129,29 @@ test("node API: a member reads another member's private files, including from it
   expect(members.map(({ name }) => name).sort()).toEqual(['a', 'b'])
 })
 
-test('node API: an erasure-coded file is moved off a drained node', async () => {
-  const nodes = []
-  for (const name of ['a', 'b', 'c', 'd']) nodes.push(await started(name))
-  const [a, ...others] = nodes as [(typeof nodes)[0], ...typeof nodes]
-  const { token } = await a.client.cluster.invite({ uses: others.length })
-  for (const { client } of others) await client.cluster.join({ token })
-  const bytes = Buffer.alloc(1_000_000, 'slices ')
-  await a.client.put(bytes, '/file', { policy: '2+1' })
-  const holders = async () => (await a.client.namespace.statPath({ path: '/file' })).holders
-  await expect.poll(async () => (await holders()).length).toBe(3)
-  const status = async () => await a.client.durability.repairStatus({})
-  await expect.poll(status).toMatchObject({ failuresTolerated: 1, underReplicated: 0 })
+test.for(['abcd', 'abc'])(
+  'node API: a 2+1 file is moved off a drained node of %s',
+  async (names) => {
+    const nodes = []
+    for (const name of names) nodes.push(await started(name))
+    const [a, ...others] = nodes as [(typeof nodes)[0], ...typeof nodes]
+    const { token } = await a.client.cluster.invite({ uses: others.length })
+    for (const { client } of others) await client.cluster.join({ token })
+    const bytes = Buffer.alloc(1_000_000, 'slices ')
+    await a.client.put(bytes, '/file', { policy: '2+1' })
+    const holders = async () => (await a.client.namespace.statPath({ path: '/file' })).holders
+    await expect.poll(async () => (await holders()).length).toBe(3)
+    const status = async () => await a.client.durability.repairStatus({})
+    await expect.poll(status).toMatchObject({ failuresTolerated: 1, underReplicated: 0 })
 
-  const drained = nodes.find(({ node }) => node !== a.node)!
-  const { peerId } = drained.node
-  const steps = await collect(a.client.durability.drainNode({ node: peerId }))
-  expect(steps.at(-1)).toMatchObject({ peerId, leftBytes: 0, isEmpty: true })
-  expect((await holders()).join()).not.toContain(peerId)
-  for (const { client } of nodes) {
-    const { body } = await client.downloadPath('/file')
-    expect(Buffer.concat(await collect(body)).equals(bytes)).toBe(true)
-  }
-})
+    const drained = nodes.find(({ node }) => node !== a.node)!
+    const { peerId } = drained.node
+    const steps = await collect(a.client.durability.drainNode({ node: peerId }))
+    expect(steps.at(-1)).toMatchObject({ peerId, leftBytes: 0, isEmpty: true })
+    expect((await holders()).join()).not.toContain(peerId)
+    for (const { client } of nodes) {
+      const { body } = await client.downloadPath('/file')
+      expect(Buffer.concat(await collect(body)).equals(bytes)).toBe(true)
+    }
+  },
+)

@@ -38,7 +38,7 @@ test("a rebuild needs no free space for large erasure-coded files, and reports i
     await first.client.put(bytes, path, { policy })
   }
   // Both small files are in one extent now, so they get their slices together.
-  await ok(first, 'policy', 'apply', '/small', 'saving')
+  await ok(first, 'policy', 'apply', '/small', 'saving', '--yes')
   for (const peer of before) {
     await until('the node has only its slices', async () => {
       await ok(peer, 'gc', '--all')

@@ -60,7 +60,7 @@ test('browsing cold files fetches nothing, and does not count as using them', as
   expect((await send(peer, '/v1/thumbnails/files/seen.jpg')).status).toBe(200)
   await home.add()
   await home.ok('policy set cold --replicas 1 --cold-after 1s --vault v')
-  await home.ok('policy apply /files cold')
+  await home.ok('policy apply /files cold --yes')
   const entryOf = (path: string) => peer.client.namespace.statPath({ path })
   for (const name of ['seen.jpg', 'unseen', 'video', 'changed'])
     await eventually(`${name} is cold`, async () => (await entryOf(`/files/${name}`)).vault)

@@ -61,7 +61,7 @@ test('a scheduled backup and a cold read list few packs of a large vault, even a
   const [pack] = first.objects('packs')
   await first.put({ cold: 'text' }, '/cold')
   await first.ok('policy set cold --replicas 1 --cold-after 1s --vault v')
-  await first.ok('policy apply /cold cold')
+  await first.ok('policy apply /cold cold --yes')
   await first.coldFiles(1)
   await plantPacks(first, 1010)
   await first.ok('rm /files/large')

@@ -37,7 +37,7 @@ test('a node whose folder has cold files cannot be removed until the vault has m
   await expect.poll(machines).toContain('exist only in v,')
   await expect(other.peer.client.cluster.remove({ peer: 'n0' })).rejects.toThrow('/files/a')
   for (const [home, command] of [
-    [other, 'node remove n0'],
+    [other, 'node remove n0 --yes'],
     [other, 'cluster remove n0'],
     [owner, 'cluster leave'],
   ] as const) {
@@ -48,15 +48,15 @@ test('a node whose folder has cold files cannot be removed until the vault has m
 
   // A refused removal ends only a drain that it has begun.
   await expect.poll(() => other.ok('node ls')).not.toContain('draining')
-  expect(await other.ok('node drain n0')).toBe("n0 still has the vault 'v'\n")
-  expect((await other.run('node remove n0')).code).toBe(1)
+  expect(await other.ok('node drain n0 --yes')).toBe("n0 still has the vault 'v'\n")
+  expect((await other.run('node remove n0 --yes')).code).toBe(1)
   const [{ wasDraining } = {}] = await collect(
     other.peer.client.durability.drainNode({ node: 'n0' }),
   )
   expect(wasDraining).toBe(true)
 
   await moveVault(owner, other)
-  expect(await other.run('node remove n0')).toMatchObject({
+  expect(await other.run('node remove n0 --yes')).toMatchObject({
     code: 0,
     stderr: expect.not.stringContaining(MOVE),
   })
@@ -78,7 +78,7 @@ test('cold files count as unavailable even if the quorum was lost along with the
 
 test('a node whose folder has only backups is removed with a warning, and errors point to the new location', async () => {
   const { owner, other } = await start()
-  expect(await other.run('node remove n0')).toMatchObject({
+  expect(await other.run('node remove n0 --yes')).toMatchObject({
     code: 0,
     stderr: expect.stringContaining(MOVE),
   })
@@ -193,7 +193,7 @@ test('disk retire and reset report the vault, even without a running node', asyn
 
 test('a put to a full disk reports that the overflow node is offline', async () => {
   const { other } = await start({ 'store.capacity': 20 * MIB })
-  for (const command of ['node remove n0', 'vault set v --overflow']) await other.ok(command)
+  for (const command of ['node remove n0 --yes', 'vault set v --overflow']) await other.ok(command)
   const fill = async () => {
     for (let at = 0; at < 4; at++) await other.peer.client.put(randomBytes(8 * MIB, at), `/${at}`)
   }

@@ -82,7 +82,7 @@ export class Home {
   /** Makes all of /files cold. */
   async cool(files: number): Promise<void> {
     await this.ok('policy set cold --replicas 1 --cold-after 1s --vault v')
-    await this.ok('policy apply /files cold')
+    await this.ok('policy apply /files cold --yes')
     await this.coldFiles(files)
   }
 

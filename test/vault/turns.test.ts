@@ -270,7 +270,7 @@ describe.each([
     const home = new Home(await startPeer('home'))
     await home.ok('policy set cold --replicas 1')
     await home.ok('mkdir /files')
-    await home.ok('policy apply /files cold')
+    await home.ok('policy apply /files cold --yes')
     await home.put({ stays: STAYS, ...(isRewriting && { back: BACK }) })
     await home.add()
     await home.put({ back: BACK })

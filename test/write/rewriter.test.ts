@@ -11,10 +11,13 @@ import {
   type ExtentGroup,
   ExtentIndex,
   extentWith,
+  holdersOf,
   purgeOf,
   ROOT_DIRECTORY,
   segmentsOf,
 } from '../../src/metadata/index.js'
+import { NODE_RECORDS } from '../../src/metadata/members/index.js'
+import { newNode, nodeKey } from '../../src/metadata/members/records.js'
 import { bytesOfKey, PREFIX } from '../../src/metadata/state-machine/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { loadedRuns } from '../../src/write/blocks.js'
@@ -181,6 +184,27 @@ describe('rewriter: extents', () => {
       await placed.expectFile(cid, bytes, [SELF])
     }
   })
+
+  test.for([1, 2])(
+    'slices become full copies if %d of their three nodes are drained',
+    async (count) => {
+      const { it, node, state, settle, codeOf } = await cluster()
+      const bytes = randomBytes(6 * MIB, 1)
+      const cid = await putBytes(node, '/a', bytes, { policy: '2+1' })
+      await settle()
+      expect(codeOf(cid)).toBe('2+1')
+      for (const { peerId } of it.others.splice(0, count)) {
+        const record = newNode({ peerId, incarnation: 1, name: '', zone: '', addrs: [] }, 0)
+        const value = NODE_RECORDS.encode({ ...record, draining: true })
+        state.rows.set(nodeKey(peerId), [bytesOfKey(nodeKey(peerId)), value])
+      }
+      await settle()
+      expect(codeOf(cid)).toBeUndefined()
+      expect(holdersOf(state, cid.bytes).sort()).toEqual(
+        [SELF, ...it.others.map(({ peerId }) => peerId)].sort(),
+      )
+    },
+  )
 
   test.each(['is offline', 'fails'])(
     'slices are not released in favour of a single copy because every other node %s',

@@ -81,7 +81,14 @@ test('full and drained machines prevent neither a single copy nor a deletion', a
 
 test('only a drained member that could hold a copy causes a refusal', () => {
   const drained = (peerId: string, changes: Partial<NodeRecord> = {}) =>
-    ({ peerId, name: peerId, kind: 'full-time', state: 'online', draining: true, ...changes }) as never
+    ({
+      peerId,
+      name: peerId,
+      kind: 'full-time',
+      state: 'online',
+      draining: true,
+      ...changes,
+    }) as never
   expect(
     drainedNodesOf([
       drained('nas'),

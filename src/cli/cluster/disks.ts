@@ -8,7 +8,7 @@ import { hasUnknownSize } from '../output/disk-size.js'
 import { tilde } from '../output/errors.js'
 import { count, humanBytes, shown } from '../output/format.js'
 import { warnOfSkipped } from '../output/skipped-disks.js'
-import { confirmLoss, isConfirmed, isInteractive } from '../questions.js'
+import { confirmLoss, confirmReduction, isConfirmed, isInteractive } from '../questions.js'
 import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
 const MIB = 1024 * 1024
@@ -154,9 +154,17 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
   context.progress.start('moving')
   // The disk may fail at any moment, and the user has not agreed to lose its files.
   const mustBeOpen = unread === undefined
-  async function* events() {
+  async function* firstAttempt() {
     try {
       yield* client.disks.retireDisk({ disk, mustBeOpen }, { signal })
+    } catch (error) {
+      await confirmReduction(context, error, options.yes === true || options.force === true)
+      yield* client.disks.retireDisk({ disk, mustBeOpen, force: true }, { signal })
+    }
+  }
+  async function* events() {
+    try {
+      yield* firstAttempt()
     } catch (error) {
       const { reason, message } = toDpsError(error)
       if (reason !== 'PINS_NOT_MOVED') throw error
@@ -166,7 +174,10 @@ export const diskRetire: CliCommand = async (context, [given], options) => {
         outcome: 'the disk was not removed',
         hint: 'add a disk, or repair or remove pins, and try again; to give up those pins: --force',
       })
-      yield* client.disks.retireDisk({ disk, mustBeOpen, mayLeavePins: true }, { signal })
+      yield* client.disks.retireDisk(
+        { disk, mustBeOpen, mayLeavePins: true, force: true },
+        { signal },
+      )
     }
   }
   for await (const event of events()) {

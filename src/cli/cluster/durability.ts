@@ -9,6 +9,7 @@ import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { grouped, humanBytes, humanTime, shown } from '../output/format.js'
+import { askingIfReduced } from '../questions.js'
 import { leftOn, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 import { planRemoval, removalChoices, removeMember } from './remove-member.js'
 
@@ -107,9 +108,8 @@ export const nodeSet: CliCommand = async (context, [given], options) => {
     throw usageError('nothing to change', 'see: dps-node node set --help')
   }
   const { client } = await context.running()
-  const { peerId } = await client.durability.setNode(
-    { node, ...changes },
-    { signal: context.signal },
+  const { peerId } = await askingIfReduced(context, options, (choice) =>
+    client.durability.setNode({ node, ...changes, ...choice }, { signal: context.signal }),
   )
   if (context.json) context.value({ event: 'changed', peerId, ...changes })
   else context.line(`changed ${shown(node)}`)
@@ -134,8 +134,10 @@ export function nodeKindOf(options: Options): { kind?: NodeKind; capacityBytes?:
 const KINDS = { witness: 'witness', partTime: 'part-time', fullTime: 'full-time' } as const
 
 /** Runs `node drain`: moves all files off a node, and waits until it is empty. */
-export const nodeDrain: CliCommand = async (context, [node]) => {
-  await drain(context, String(node))
+export const nodeDrain: CliCommand = async (context, [node], options) => {
+  await askingIfReduced(context, options, (choice) =>
+    drain(context, { node: String(node), ...choice }),
+  )
 }
 
 /** Runs `node undrain`: cancels a drain, so that the node receives files again. */
@@ -166,16 +168,21 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
     })
   }
   let hasBegunDrain = false
-  const peer = await drain(context, node, ({ wasDraining }) => {
-    hasBegunDrain = !wasDraining
-  }).catch(async (error) => {
-    // If the drain is stuck and this node has the only copies of some files, continue to the
-    // confirmation prompt.
-    const isStuck = ['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION'].includes(toDpsError(error).code)
-    if (!isStuck || (await planRemoval(context, node)).onlyCopies === 0) throw error
-    context.note(toDpsError(error).message)
-    return node
-  })
+  const peer = await askingIfReduced(context, { yes: options.yes || choices.force }, (choice) =>
+    drain(context, { node, ...choice }, ({ wasDraining }) => {
+      hasBegunDrain = !wasDraining
+    }).catch(async (error) => {
+      // If the drain is stuck and this node has the only copies of some files, continue to the
+      // confirmation prompt.
+      const { code, reason } = toDpsError(error)
+      const isStuck =
+        ['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION'].includes(code) &&
+        reason !== 'REDUCES_REDUNDANCY'
+      if (!isStuck || (await planRemoval(context, node)).onlyCopies === 0) throw error
+      context.note(toDpsError(error).message)
+      return node
+    }),
+  )
   await removeMember(context, peer, choices, { namesVaults: false }).catch(async (error) => {
     // The node remains a member, so cancel the drain. Otherwise files would end up with one copy
     // fewer.
@@ -194,16 +201,16 @@ const PREFIX_CHARS_MIN = 6
  */
 async function drain(
   context: CommandContext,
-  node: string,
+  { node, force }: { node: string; force: boolean },
   onBegun?: (first: DrainNodeResponse) => void,
 ): Promise<string> {
   const { client } = await context.running()
   const { signal } = context
-  context.progress.start('moving files')
   let totalBytes: number | undefined
-  for await (const event of client.durability.drainNode({ node }, { signal })) {
+  for await (const event of client.durability.drainNode({ node, force }, { signal })) {
     const { peerId, folderVaults } = event
     if (totalBytes === undefined) {
+      context.progress.start('moving files')
       onBegun?.(event)
       warnOfFolderVaults(context, shown(node), folderVaults)
     }

@@ -6,6 +6,7 @@ import { memberNames } from '../api/node-names.js'
 import { expectedOf } from '../options.js'
 import { usageError } from '../output/errors.js'
 import { count, humanBytes, humanTime, shown } from '../output/format.js'
+import { askingIfReduced } from '../questions.js'
 
 type Policy = Awaited<ReturnType<ApiClient['durability']['showPolicy']>>
 
@@ -72,7 +73,10 @@ export const policySet: CliCommand = async (context, [name], options) => {
     ...(vault !== undefined && { cold: { vault, afterMs: coldAfter } }),
   }
   const { client } = await context.running()
-  await show(context, await client.durability.setPolicy(policy, { signal: context.signal }))
+  const set = await askingIfReduced(context, options, (choice) =>
+    client.durability.setPolicy({ ...policy, ...choice }, slowCall(context)),
+  )
+  await show(context, set)
   if (vault !== undefined)
     context.note(
       `warning: cold files have no copy on the nodes. If the vault ${vault} is lost, so are they`,
@@ -91,8 +95,10 @@ interface SetOptions {
   vault?: string
 }
 
-/** Timeout for `policy apply`, during which the node reads every entry under the path. */
-const APPLY_TIMEOUT_MS = 3_600_000
+/** Returns the options of a call during which the node may read every entry of the drive. */
+function slowCall({ signal }: CommandContext) {
+  return { signal, timeoutMs: 3_600_000 }
+}
 
 /**
  * Runs `policy apply`: assigns a policy to a path, and reports files that keep a stricter policy
@@ -100,12 +106,10 @@ const APPLY_TIMEOUT_MS = 3_600_000
  */
 export const policyApply: CliCommand = async (context, [path, name], options) => {
   const { client } = await context.running()
-  const { signal } = context
   const request = { path: String(path), policy: String(name), ...expectedOf(options) }
-  const applied = await client.durability.applyPolicy(request, {
-    signal,
-    timeoutMs: APPLY_TIMEOUT_MS,
-  })
+  const applied = await askingIfReduced(context, options, (choice) =>
+    client.durability.applyPolicy({ ...request, ...choice }, slowCall(context)),
+  )
   await show(context, applied)
   context.note(
     'this policy is now being applied to the files under this path; check the progress with: dps-node repair status',
@@ -120,9 +124,11 @@ export const policyApply: CliCommand = async (context, [path, name], options) =>
 }
 
 /** Runs `policy rm`: deletes a named storage policy. */
-export const policyRemove: CliCommand = async (context, [name]) => {
+export const policyRemove: CliCommand = async (context, [name], options) => {
   const { client } = await context.running()
-  await client.durability.removePolicy({ name: String(name) }, { signal: context.signal })
+  await askingIfReduced(context, options, (choice) =>
+    client.durability.removePolicy({ name: String(name), ...choice }, slowCall(context)),
+  )
   if (context.json) context.value({ event: 'removed', name })
   else context.line(`removed the policy ${shown(String(name))}`)
 }

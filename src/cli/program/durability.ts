@@ -12,6 +12,8 @@ import {
 import type { Build } from './build.js'
 import { withStore } from './vault.js'
 
+const YES = "don't ask for confirmation if existing files lose redundancy"
+
 /**
  * Registers the commands that manage redundancy and storage: `policy`, `node`, `scrub`, `disk`,
  * `rebalance`, `repair`, `recover` and `salvage`.
@@ -67,7 +69,8 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       )
       .option('--vault <name>', 'the vault to use for cold storage')
       .option('--keep-local', 'never move the files to the overflow vault')
-      .option('--announce', 'announce the files to the swarm, so that anyone can read them'),
+      .option('--announce', 'announce the files to the swarm, so that anyone can read them')
+      .option('--yes', YES),
     async () => (await policies()).policySet,
   )
   act(
@@ -76,11 +79,16 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'apply <path> <name>',
       'set the policy of a file, or of a folder and everything in it that has no policy of its own; "default" inherits from the parent folder',
       'policy apply /photos 4+2',
-    ).addOption(versionOption('<path>')),
+    )
+      .addOption(versionOption('<path>'))
+      .option('--yes', YES),
     async () => (await policies()).policyApply,
   )
   act(
-    leaf(policy, 'rm <name>', 'remove a policy that no file uses', 'policy rm photos'),
+    leaf(policy, 'rm <name>', 'remove a policy that no file uses', 'policy rm photos').option(
+      '--yes',
+      YES,
+    ),
     async () => (await policies()).policyRemove,
   )
   const node = group('node', "manage the nodes that store the cluster's files", 'node ls')
@@ -94,7 +102,7 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'drain <node>',
       "move the cluster's files off a node and wait until it is empty; it receives no new files",
       'node drain nas',
-    ),
+    ).option('--yes', YES),
     async () => (await durability()).nodeDrain,
   )
   act(
@@ -109,10 +117,12 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
         'safely remove a running or dead machine, first copying its files to the others',
         'node remove nas',
       ),
-    ).option(
-      '--force',
-      "don't ask for confirmation, even if files that exist only on this node can't be moved",
-    ),
+    )
+      .option(
+        '--force',
+        "don't ask for confirmation, even if files that exist only on this node can't be moved",
+      )
+      .option('--yes', YES),
     async () => (await durability()).nodeRemove,
   )
   act(
@@ -159,7 +169,8 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
         '--zone <zone>',
         'failure zone (rack, building, site); "" reverts to the zone in its settings',
       )
-      .option('--name <name>', 'name of the node; "" reverts to the name in its settings'),
+      .option('--name <name>', 'name of the node; "" reverts to the name in its settings')
+      .option('--yes', YES),
     async () => (await durability()).nodeSet,
   )
   const scrubs = async () => await import('../cluster/scrub.js')
@@ -234,7 +245,9 @@ export function addDurabilityCommands({ program, act, leaf, group }: Build): voi
       'retire <disk>',
       "move everything from a disk to this node's other disks, and stop using it",
       'disk retire /mnt/old/dps',
-    ).option('--force', "don't ask for confirmation if files or pins can't be moved"),
+    )
+      .option('--force', "don't ask for confirmation if files or pins can't be moved")
+      .option('--yes', YES),
     async () => (await disks()).diskRetire,
   )
   const balances = async () => await import('../cluster/balance.js')

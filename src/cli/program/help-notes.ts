@@ -76,7 +76,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     'With --keep-local, files already in the overflow vault are brought back; earlier versions and the trash may still move there. It fails if the files are larger than all disks combined.',
   ],
   'policy apply': [
-    'Files that are later created in or moved to the folder also get the policy. Existing data is converted in the background. "stat" shows the policy of a path, and which folder it is inherited from.',
+    'Files that are later created in the folder also get the policy. Files that are moved there get it too, unless they would lose redundancy. Existing data is converted in the background. "stat" shows the policy of a path, and which folder it is inherited from.',
     'Earlier versions and the trash keep their policy. A file that shares data with them only switches to a weaker policy once they expire.',
   ],
   user: [

@@ -91,6 +91,7 @@ import { type FollowOptions, followChanges } from './follow.js'
 import { HiddenContents } from './hidden-contents.js'
 import { type JoinedFile, type JoinedItem, joinFiles } from './joined-files.js'
 import { isLargeFolder } from './large-folder.js'
+import { keepingRedundancy } from './moved-redundancy.js'
 import { type NamedContent, putByCid } from './named-content.js'
 import { PastVersions } from './past-versions.js'
 import { copiesOf, pathInfo, putAuthorOf, statInScope, withBucketHint } from './paths.js'
@@ -405,21 +406,22 @@ export class Namespace {
     const { exactly = false, versionFrom, versionTo } = options
     const target = placeOf(to)
     if (to.endsWith('/') && !exactly) await this.#mustBeDirectory(to, call)
+    const move = { from: placeOf(from), to: target, into: !exactly }
     const {
       version,
       replaced,
       names = target.names,
-    } = await this.#components.metadata.execute(
-      {
-        type: 'rename',
-        from: placeOf(from),
-        to: target,
-        into: !exactly,
-        by: this.#components.peerId,
-        ...(versionFrom !== undefined && { expectedFrom: versionFrom }),
-        ...(versionTo !== undefined && { expectedTo: versionTo }),
-      },
-      call,
+    } = await keepingRedundancy(this.#components, move, call, () =>
+      this.#components.metadata.execute(
+        {
+          type: 'rename',
+          ...move,
+          by: this.#components.peerId,
+          ...(versionFrom !== undefined && { expectedFrom: versionFrom }),
+          ...(versionTo !== undefined && { expectedTo: versionTo }),
+        },
+        call,
+      ),
     )
     return { path: pathOfNames(names), version, replaced }
   }

@@ -74,6 +74,7 @@ import {
   type Writes,
   withOwnBytes,
 } from '../../write/index.js'
+import { keepingRedundancy } from './moved-redundancy.js'
 import { pathInfo } from './paths.js'
 import { BatchRun, type BatchRunComponents } from './put-batch.js'
 import { ingestOf } from './put-file.js'
@@ -425,9 +426,15 @@ export class Sync {
     }
     const to = placeIn(view, edit.to ?? '', edit.toParentId ?? 0)
     const move = { from: place, to, into: false, expectedFrom: expected, expectedTo: 0, by }
-    const { version, directoryId = id } = await change.run(
-      (shared) => metadata.execute({ type: 'rename', ...move, ...shared }, options),
-      (result) => result.version,
+    const { version, directoryId = id } = await keepingRedundancy(
+      this.#components,
+      move,
+      rest,
+      () =>
+        change.run(
+          (shared) => metadata.execute({ type: 'rename', ...move, ...shared }, options),
+          (result) => result.version,
+        ),
     )
     return { id: directoryId, version }
   }

@@ -26,8 +26,8 @@ export function diskService(
     },
     retireDisk: {
       verb: 'manage',
-      run: ({ disk, mustBeOpen, mayLeavePins }, { options }) =>
-        disks.retire(disk, { ...options, mustBeOpen, mayLeavePins }),
+      run: ({ disk, mustBeOpen, mayLeavePins, force }, { options }) =>
+        disks.retire(disk, { ...options, mustBeOpen, mayLeavePins, force }),
     },
   }
 }

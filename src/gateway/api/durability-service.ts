@@ -73,7 +73,10 @@ export function durabilityService(
         return { nodes: copies.nodes() }
       },
     },
-    drainNode: { verb: 'manage', run: ({ node }, { options }) => drains.drain(node, options) },
+    drainNode: {
+      verb: 'manage',
+      run: ({ node, force }, { options }) => drains.drain(node, { ...options, force }),
+    },
     listPolicies: {
       verb: 'read',
       paths: noPaths,
@@ -94,19 +97,21 @@ export function durabilityService(
     },
     setPolicy: {
       verb: 'manage',
-      run({ name, ...policy }, call) {
+      run({ name, force, ...policy }, call) {
         if (policy.cold) requireOwnerToken(call, 'let a policy move files to a vault')
-        return policies.set(name, policy, call.options)
+        return policies.set(name, policy, { ...call.options, force })
       },
     },
     applyPolicy: {
       verb: 'write',
       paths: requestPath,
-      run: async ({ path, policy, version }, call) => {
+      run: async ({ path, policy, version, force }, call) => {
         const { options } = call
         const applied = await policies.apply(path, policy, {
           ...versionFromWire(version),
           ...options,
+          force,
+          scope: call.scope,
         })
         // Omit `heldBack` for limited callers, because it would reveal that another user has an
         // identical file.
@@ -117,8 +122,8 @@ export function durabilityService(
     },
     removePolicy: {
       verb: 'manage',
-      run: async ({ name }, { options }) => {
-        await policies.remove(name, options)
+      run: async ({ name, force }, { options }) => {
+        await policies.remove(name, { ...options, force })
         return {}
       },
     },
@@ -155,7 +160,8 @@ export function durabilityService(
     },
     setNode: {
       verb: 'manage',
-      run({ node, kind, capacityBytes, name, zone }, { options }) {
+      async run({ node, kind, capacityBytes, name, zone, force }, { options }) {
+        if (kind === 'witness') await drains.checkWitness(node, { ...options, force })
         const changes = {
           ...(kind !== '' && { kind }),
           ...(capacityBytes !== undefined && { capacityBytes }),

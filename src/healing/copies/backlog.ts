@@ -8,9 +8,10 @@ import {
   regularHolders,
 } from '../../metadata/index.js'
 import { headroomOf, type PlacedBytes, sharesOf, spaceToRewrite } from '../../placement/index.js'
-import { needsRewrite } from '../../write/index.js'
+import { isStranded, needsRewrite } from '../../write/index.js'
 import { bytesPerHolder } from './health.js'
-import { type CopyMember, countedMembers, isConverting } from './members.js'
+import { type CopyMember, countedMembers, isConverting, stayingMembers } from './members.js'
+import { failuresToleratedBy } from './plan.js'
 import { isBeyondRepair } from './readable-files.js'
 
 /**
@@ -102,7 +103,8 @@ export function bytesAwaitingSpace(input: BacklogInput): number {
 
 /**
  * Returns how many bytes of the copies and slices on the given members would find no space on the
- * others. Garbage and cache count as free space. Extents that are going to be rewritten are omitted.
+ * others. Garbage and cache count as free space. Extents that are going to be rewritten for
+ * their policy are omitted.
  *
  * @returns 0 if a member has not reported its space yet
  */
@@ -123,6 +125,16 @@ export function shortfallToDrain(input: BacklogInput, peerIds: readonly string[]
     const holders = regularHolders(group.holders).map(({ peerId }) => peerId)
     if (!holders.some((peerId) => peerIds.includes(peerId))) continue
     if (group.needed > 0 && needsRewrite(group, policyOf, others.length)) continue
+    // The slice of a member that is offline is reconstructed on the others instead.
+    const isDrained = (peerId: string) =>
+      peerIds.includes(peerId) && members.get(peerId)?.answers === true
+    if (isStranded(group, isDrained, others.length)) {
+      const copies = Math.min(copiesWanted(group.policies, policyOf), others.length)
+      const bytes = group.sizeBytes - bytesPerHolder(group)
+      movingBytes += copies * bytes
+      for (const { peerId } of others) receivable.set(peerId, (receivable.get(peerId) ?? 0) + bytes)
+      continue
+    }
     const free = others.filter(({ peerId }) => !holders.includes(peerId))
     const wanted = group.needed > 0 ? holders.length : copiesWanted(group.policies, policyOf)
     const missing = Math.min(wanted, others.length) - (others.length - free.length)
@@ -137,4 +149,54 @@ export function shortfallToDrain(input: BacklogInput, peerIds: readonly string[]
   let leftBytes = movingBytes
   for (const [peerId, bytes] of receivable) leftBytes -= Math.min(bytes, rooms.get(peerId)!)
   return Math.max(0, Math.floor(leftBytes))
+}
+
+/** Returns why the files on some drained members are not moving, and what to do about it. */
+export function drainObstacle(
+  input: BacklogInput,
+  peerIds: readonly string[],
+): { message: string; hint: string } {
+  const { members } = input
+  const groups = input.groups.filter((group) =>
+    group.holders.some(({ peerId }) => peerIds.includes(peerId)),
+  )
+  const staying = stayingMembers(members)
+  if (staying.length === 0)
+    return { message: 'no other node can store files', hint: 'add one: dps-node cluster invite' }
+  const sources = peerIds.flatMap((peerId) => members.get(peerId) ?? [])
+  const isUnreadable = groups.some((group) => failuresToleratedBy(group, members) < 0)
+  const offline = [...staying, ...(isUnreadable ? sources : [])].find(({ answers }) => !answers)
+  if (offline !== undefined) {
+    const message = `${offline.name || 'a node'} is offline`
+    return { message, hint: 'start it, or remove it; see: dps-node node ls' }
+  }
+  if (isUnreadable)
+    return { message: 'some files are damaged', hint: 'list them: dps-node repair ls' }
+  if (
+    shortfallToDrain(input, peerIds) > 0 ||
+    groups.some(({ policies }) => isTight(policies, input))
+  ) {
+    const hint = 'add a disk or a node, or free up space; see: dps-node node ls'
+    return { message: "the other nodes don't have enough free space", hint }
+  }
+  return { message: 'copying makes no progress', hint: 'look for errors: dps-node diag workers' }
+}
+
+/**
+ * Returns the number of bytes still placed on the given members. `isFetched` is true while other
+ * nodes are due to fetch some of them.
+ */
+export function leftOn(
+  groups: readonly ExtentGroup[],
+  peerIds: readonly string[],
+): { leftBytes: number; isFetched: boolean } {
+  const left = groups.flatMap((group) =>
+    group.holders
+      .filter(({ peerId }) => peerIds.includes(peerId))
+      .map(({ state }) => ({ state, sizeBytes: bytesPerHolder(group) })),
+  )
+  return {
+    leftBytes: left.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    isFetched: left.some(({ state }) => state === 'leaving'),
+  }
 }

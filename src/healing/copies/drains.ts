@@ -8,17 +8,23 @@ import {
 } from '../../base/index.js'
 import {
   type ClusterMembers,
+  DEFAULT_POLICY,
   extentsPlacedOn,
   folderVaultsOf,
   overflowVaultOf,
+  placeOf,
+  policiesOf,
+  policyAt,
   readNode,
   type StateClient,
   type View,
 } from '../../metadata/index.js'
-import { shortfallToDrain } from './backlog.js'
-import { bytesPerHolder } from './health.js'
-import type { CopyMember } from './members.js'
+import { isStranded } from '../../write/index.js'
+import { type BacklogInput, drainObstacle, leftOn, shortfallToDrain } from './backlog.js'
+import { filesAt } from './held-back.js'
+import { type CopyMember, stayingMembers } from './members.js'
 import type { ExtentOverview } from './overview.js'
+import { checkDriveRedundancy, type ReductionOptions } from './reductions.js'
 
 export interface DrainsComponents {
   metadata: StateClient
@@ -62,40 +68,40 @@ export class Drains {
   /**
    * Moves all of the cluster's files off a node and its disk members, and yields the progress until
    * the node is empty. The leader keeps draining even if the caller stops waiting. The node
-   * receives no new files until `undrain` is called.
+   * receives no new files until `undrain` is called. Erasure-coded files for which too few nodes
+   * remain become full copies.
    *
    * @param node a node name or a peer id prefix
    * @throws NOT_FOUND if no member matches `node`, INVALID_ARGUMENT if several do
-   * @throws FAILED_PRECONDITION if no other node can accept files
+   * @throws FAILED_PRECONDITION without starting the drain if no other node can accept files, or if
+   *   files would lose redundancy and `force` is not set
    * @throws RESOURCE_EXHAUSTED without starting the drain if the other nodes are too full for it
-   * @throws RESOURCE_EXHAUSTED if the drain stalls, because no other node has enough free space or
-   *   the only copies are on an offline node
+   * @throws RESOURCE_EXHAUSTED if the drain stalls. The error says why
    */
-  async *drain(node: string, options: AbortOptions = {}): AsyncGenerator<DrainProgress> {
-    const { clock, members, metadata } = this.#components
-    const { peerId, peerIds, wasDraining } = await this.#set(node, true, options)
+  async *drain(
+    node: string,
+    { force, ...options }: ReductionOptions = {},
+  ): AsyncGenerator<DrainProgress> {
+    const { clock, metadata } = this.#components
+    const { peerId, peerIds, wasDraining } = await this.#set(node, true, { ...options, force })
     let latest = Number.POSITIVE_INFINITY
     let movedMs = clock.monotonicMs()
     while (true) {
-      const { leftBytes, isFetched } = this.#leftOn(peerIds)
+      const { leftBytes, isFetched } = leftOn(
+        this.#components.overview.index?.groups() ?? [],
+        peerIds,
+      )
       const isEmpty = leftBytes === 0 && (await this.#isEmpty(peerIds, options))
-      const folderVaults = folderVaultsOf(await metadata.read({ ...options, stale: true }), peerId)
+      const view = await metadata.read({ ...options, stale: true })
+      const folderVaults = folderVaultsOf(view, peerId)
       yield { peerId, leftBytes, isEmpty, folderVaults, wasDraining }
       if (isEmpty) return
-      if (members.records.every((each) => peerIds.includes(each.peerId) || !canTake(each))) {
-        throw new DpsError(
-          'FAILED_PRECONDITION',
-          `no other node can store the files that are on ${node}`,
-          {
-            hint: `start another node, or keep the files here: dps-node node undrain ${node}`,
-          },
-        )
-      }
+      this.#checkOthers(view, node, peerIds)
       const nowMs = clock.monotonicMs()
       if (leftBytes < latest) movedMs = nowMs
       latest = leftBytes
       const waitMs = isFetched ? FETCHING_STUCK_MS : STUCK_MS
-      if (nowMs - movedMs >= waitMs) throw stuck(node, leftBytes)
+      if (nowMs - movedMs >= waitMs) throw this.#stuck(view, node, peerIds, leftBytes)
       await delay(POLL_MS, options)
     }
   }
@@ -111,50 +117,124 @@ export class Drains {
     return { peerId }
   }
 
-  async #set(node: string, draining: boolean, options: AbortOptions) {
+  async #set(node: string, draining: boolean, { force, ...options }: ReductionOptions) {
     const { metadata, members } = this.#components
     const view = await metadata.read(options)
     const { peerId } = members.resolve(node)
     const peerIds = members.withDisks(peerId)
     const records = peerIds.flatMap((each) => readNode(view, each) ?? [])
-    const wasDraining = records.every((each) => each.draining)
-    if (draining && !wasDraining) this.#checkSpace(view, node, peerIds)
+    const wasDraining = records.length > 0 && records.every((each) => each.draining)
+    if (draining && !wasDraining) {
+      this.#checkOthers(view, node, peerIds)
+      await this.#checkSpace(view, node, peerIds, options)
+      await this.#checkRedundancy(view, peerIds, { ...options, force })
+    }
     for (const { peerId, incarnation } of records)
       await metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
     return { peerId, peerIds, wasDraining }
   }
 
-  #checkSpace(view: View, node: string, peerIds: readonly string[]): void {
-    const { index } = this.#components.overview
+  /**
+   * Checks that a node can hand its files to the others without costing them redundancy. Use it
+   * before the node becomes a witness, which empties it like a drain.
+   *
+   * @throws FAILED_PRECONDITION with the reason REDUCES_REDUNDANCY, unless `force` is set
+   */
+  async checkWitness(node: string, options: ReductionOptions = {}): Promise<void> {
+    const view = await this.#components.metadata.read(options)
+    await this.#checkRedundancy(view, [this.#components.members.resolve(node).peerId], options)
+  }
+
+  #checkOthers(view: View, node: string, peerIds: readonly string[]): void {
+    const records = this.#components.members.records.map(
+      (each) => readNode(view, each.peerId) ?? each,
+    )
+    if (records.some((each) => !peerIds.includes(each.peerId) && canTake(each))) return
+    const isDraining = records.some((each) => peerIds.includes(each.peerId) && each.draining)
+    throw new DpsError(
+      'FAILED_PRECONDITION',
+      `no other node can store the files that are on ${node}`,
+      {
+        hint: isDraining
+          ? `start another node, or keep the files here: dps-node node undrain ${node}`
+          : 'invite another node first: dps-node cluster invite',
+      },
+    )
+  }
+
+  async #checkRedundancy(
+    view: View,
+    peerIds: readonly string[],
+    options: ReductionOptions,
+  ): Promise<void> {
+    const staying = stayingMembers(this.#components.copyMembers())
+    const leaving = staying.filter(({ peerId }) => peerIds.includes(peerId))
+    // The copies of a dead machine are already missing, and the last machine can't be emptied.
+    if (leaving.every(({ answers }) => !answers) || leaving.length === staying.length) return
+    const policyOf = policiesOf(view)
+    const before = { policyOf, nodes: staying.length }
+    const after = { policyOf, nodes: staying.length - leaving.length }
+    // The overview is empty while it is loading.
+    const policies = [
+      DEFAULT_POLICY,
+      ...this.#backlog(view).groups.flatMap((each) => each.policies),
+    ]
+    await checkDriveRedundancy(view, { policies, before, after }, options)
+  }
+
+  async #checkSpace(
+    view: View,
+    node: string,
+    peerIds: readonly string[],
+    options: AbortOptions,
+  ): Promise<void> {
     // With an overflow vault, full nodes free up space as the files arrive.
-    if (index === undefined || overflowVaultOf(view) !== undefined) return
-    const members = this.#components.copyMembers()
-    const input = { groups: index.groups(), members, policyOf: index.policies.of }
+    if (overflowVaultOf(view) !== undefined) return
+    const input = this.#backlog(view)
     const bytes = shortfallToDrain(input, peerIds)
     if (bytes === 0) return
-    const name = members.get(peerIds[0]!)?.name || node
+    const name = input.members.get(peerIds[0]!)?.name || node
+    const why = await this.#whyCopiesGrow(view, peerIds, options)
     throw new DpsError(
       'RESOURCE_EXHAUSTED',
-      `the files on ${name} don't fit on the other nodes, which need ${humanBytes(bytes)} more free space`,
+      `the files on ${name} don't fit on the other nodes, which need ${humanBytes(bytes)} more free space${why}`,
       { hint: 'add a disk or a node, or free up space; see: dps-node node ls' },
     )
   }
 
-  /**
-   * Returns the number of bytes still placed on the given members. `isFetched` is true while other
-   * nodes are due to fetch some of them.
-   */
-  #leftOn(peerIds: readonly string[]): { leftBytes: number; isFetched: boolean } {
-    const groups = this.#components.overview.index?.groups() ?? []
-    const left = groups.flatMap((group) =>
-      group.holders
-        .filter(({ peerId }) => peerIds.includes(peerId))
-        .map(({ state }) => ({ state, sizeBytes: bytesPerHolder(group) })),
-    )
-    return {
-      leftBytes: left.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-      isFetched: left.some(({ state }) => state === 'leaving'),
+  /** Returns a sentence that names a folder whose erasure code needs the given members, if any. */
+  async #whyCopiesGrow(
+    view: View,
+    peerIds: readonly string[],
+    options: AbortOptions,
+  ): Promise<string> {
+    const { groups, members, policyOf } = this.#backlog(view)
+    const isDrained = (peerId: string) => peerIds.includes(peerId)
+    const staying = stayingMembers(members).filter(({ peerId }) => !isDrained(peerId)).length
+    if (!groups.some((group) => isStranded(group, isDrained, staying))) return ''
+    for await (const { path, wanted } of filesAt(view, '/', options)) {
+      const { needed, shards } = policyOf(wanted)
+      if (needed === 1 || shards <= staying) continue
+      const { from = '/' } = policyAt(view, placeOf(path))
+      return `. Too few nodes would be left for ${needed}+${shards - needed}, so ${from} would need full copies`
     }
+    return ''
+  }
+
+  #backlog(view: View): BacklogInput {
+    const { index } = this.#components.overview
+    const members = this.#components.copyMembers()
+    return { groups: index?.groups() ?? [], members, policyOf: policiesOf(view) }
+  }
+
+  #stuck(view: View, node: string, peerIds: readonly string[], leftBytes: number): DpsError {
+    const { message, hint } = drainObstacle(this.#backlog(view), peerIds)
+    const size = `${(leftBytes / 1e6).toFixed(1)} MB`
+    return new DpsError(
+      'RESOURCE_EXHAUSTED',
+      `${size} could not be moved off ${node}: ${message}`,
+      { hint },
+    )
   }
 
   /**
@@ -180,13 +260,4 @@ export async function holdsExtents(
 
 function canTake({ state, leaving, draining, kind }: ClusterMembers['records'][number]): boolean {
   return state !== 'removed' && !leaving && !draining && kind === 'full-time'
-}
-
-function stuck(node: string, leftBytes: number): DpsError {
-  const size = `${(leftBytes / 1e6).toFixed(1)} MB`
-  return new DpsError(
-    'RESOURCE_EXHAUSTED',
-    `${size} could not be moved off ${node}: the other nodes don't have enough free space, an erasure code needs more nodes, or no node is available to send the data`,
-    { hint: 'start the offline nodes, or add a disk or a node; see: dps-node node ls' },
-  )
 }

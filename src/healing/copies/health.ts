@@ -17,7 +17,7 @@ import {
   regularHolders,
   UNKNOWN_SPACE,
 } from '../../metadata/index.js'
-import { type CopyMember, countedMembers } from './members.js'
+import { type CopyMember, countedMembers, stayingMembers } from './members.js'
 import type { PastFiles } from './past-groups.js'
 import { failuresToleratedBy, isWaitingForSpace, mayBeCompleted } from './plan.js'
 import { explainRebuild, type Outlook, summaryOf, type UnfinishedRebuild } from './summary.js'
@@ -57,7 +57,7 @@ export interface FilesHealth {
   rateBytesPerSecond: number
   /**
    * Rough estimate of the time until all copies have been made. Undefined if there is nothing to
-   * copy.
+   * copy, or if copying has stalled.
    */
   secondsLeft: number | undefined
   /**
@@ -96,6 +96,8 @@ export interface HealthInput {
    */
   policyOf?: PolicyLookup
   rateBytesPerSecond: number
+  /** True if copying makes no progress, so that neither a rate nor a time can be promised. */
+  isStalled?: boolean
   /**
    * True if the last holder of a file has reported losing it. Such losses are not visible in
    * `groups`.
@@ -126,9 +128,10 @@ const SLOW_BYTES_PER_SECOND = 20e6
  * responding.
  */
 export function filesHealth(input: HealthInput): FilesHealth {
-  const { groups, members, policyOf, rateBytesPerSecond, rebuild } = input
+  const { groups, members, policyOf, rebuild, isStalled = false } = input
+  const rateBytesPerSecond = isStalled ? 0 : input.rateBytesPerSecond
   const all = [...members.values()]
-  const staying = [...countedMembers(members).values()].filter(({ leaves }) => !leaves)
+  const staying = stayingMembers(members)
   const answering = all.filter(({ answers, kind }) => answers && kind === 'full-time').length
   // If no node is up, nothing counts as readable, even if there are no files.
   const isEmpty = all.every(({ answers, absence }) => !answers && absence === undefined)
@@ -213,10 +216,12 @@ export function filesHealth(input: HealthInput): FilesHealth {
   }
   const hasCapacity = canHeal(input)
   const rate = rateBytesPerSecond || SLOW_BYTES_PER_SECOND
-  const secondsLeft = health.leftBytes > 0 ? waitMs / 1000 + health.leftBytes / rate : undefined
+  const secondsLeft =
+    health.leftBytes > 0 && !isStalled ? waitMs / 1000 + health.leftBytes / rate : undefined
   const voters = all.filter(({ votes }) => votes)
   const majority = majorityOf(voters.length)
   const lackOf = (): Outlook['lack'] => {
+    if (isStalled) return 'progress'
     if (health.underReplicated === 0) return hasCapacity ? undefined : 'spare'
     const [widest] = short.sort((a, b) => b.nodes - a.nodes)
     if (widest === undefined) return lacksRoom ? 'disk' : undefined

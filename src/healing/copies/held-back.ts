@@ -9,6 +9,7 @@ import {
   codeWanted,
   contentOf,
   copiesWanted,
+  type DirectoryId,
   type FileId,
   folderPolicy,
   inheritsPolicy,
@@ -44,6 +45,9 @@ interface File {
    */
   policy: string
   wanted: string
+  /** The folder from which the file inherits `wanted`, if one has a policy. */
+  from?: DirectoryId | undefined
+  isInherited: boolean
 }
 
 /** A group of files that differ only in their paths, represented by the first of them. */
@@ -88,19 +92,34 @@ function countOf(files: readonly EqualFiles[]): number {
   return files.reduce((sum, { count }) => sum + count, 0)
 }
 
-async function* filesAt(view: View, path: string, options: AbortOptions): AsyncGenerator<File> {
+/** Yields the current files at or below a path, with the policies that they should have. */
+export async function* filesAt(
+  view: View,
+  path: string,
+  options: AbortOptions,
+): AsyncGenerator<File> {
   const place = placeOf(path)
   const { directoryId, fileId, sizeBytes } = statEntry(view, place)
   if (fileId !== undefined) {
     const { policy } = policyAt(view, place)
-    yield { path: pathOfNames(place.names), fileId, sizeBytes, policy, wanted: policy }
+    yield {
+      path: pathOfNames(place.names),
+      fileId,
+      sizeBytes,
+      policy,
+      wanted: policy,
+      isInherited: false,
+    }
   }
   if (directoryId === undefined) return
   for await (const page of KeptFiles.current(view, directoryId, options)) {
     for (const { path, fileId, sizeBytes, entry, directoryId } of page) {
       const { policy } = entry
-      const wanted = inheritsPolicy(entry) ? folderPolicy(view, directoryId).policy : policy
-      yield { path, fileId, sizeBytes, policy, wanted }
+      const isInherited = inheritsPolicy(entry)
+      const { policy: wanted, from } = isInherited
+        ? folderPolicy(view, directoryId)
+        : { policy, from: undefined }
+      yield { path, fileId, sizeBytes, policy, wanted, from, isInherited }
     }
   }
 }

@@ -112,6 +112,11 @@ export function countedMembers(members: ReadonlyMap<string, CopyMember>): Map<st
   return new Map([...members].filter(([, { kind }]) => kind !== 'part-time'))
 }
 
+/** Returns the counted members that are not being drained or removed, including offline ones. */
+export function stayingMembers(members: ReadonlyMap<string, CopyMember>): CopyMember[] {
+  return [...countedMembers(members).values()].filter(({ leaves }) => !leaves)
+}
+
 /** Checks whether a host still stores files on the same disks as its disk members. */
 export function isConverting(members: ReadonlyMap<string, CopyMember>): boolean {
   return [...members.values()].some(({ overlaps }) => overlaps)

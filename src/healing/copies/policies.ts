@@ -15,6 +15,8 @@ import {
   coldBytesExceed,
   copiesWanted,
   DEFAULT_POLICY,
+  folderPolicy,
+  isInScope,
   isOnlyPast,
   namesOfPath,
   overflowVaultOf,
@@ -28,6 +30,7 @@ import {
   policyNamed,
   policyUses,
   ROOT_DIRECTORY,
+  type ScopeOptions,
   type StateClient,
   statEntry,
   storedPolicies,
@@ -47,9 +50,15 @@ import {
 import { deadBytesOn } from '../../write/index.js'
 import type { BacklogInput } from './backlog.js'
 import { bytesOn, lacksMembersToCode, sizeOf } from './backlog.js'
-import { type HeldBack, heldBackFiles } from './held-back.js'
-import { type CopyMember, countedMembers } from './members.js'
+import { filesAt, type HeldBack, heldBackFiles } from './held-back.js'
+import { type CopyMember, countedMembers, stayingMembers } from './members.js'
 import type { ExtentOverview } from './overview.js'
+import {
+  checkDriveRedundancy,
+  checkRedundancy,
+  type ReductionOptions,
+  reductionOf,
+} from './reductions.js'
 
 export interface PoliciesComponents {
   metadata: StateClient
@@ -122,20 +131,66 @@ export class Policies {
    *
    * @throws INVALID_ARGUMENT if `checkPolicy` rejects it, NOT_FOUND if its vault doesn't exist
    * @throws FAILED_PRECONDITION if there are too few nodes or zones for it, or if its vault covers
-   *   only some folders
+   *   only some folders. Without `force`, also if files that use it would lose redundancy
    * @throws RESOURCE_EXHAUSTED if it would keep more files local than the nodes can ever hold,
    *   or if there is not enough space to convert the files that use it
    */
-  async set(name: string, policy: Policy, options: AbortOptions = {}): Promise<PolicyInfo> {
+  async set(
+    name: string,
+    policy: Policy,
+    { force, ...options }: ReductionOptions = {},
+  ): Promise<PolicyInfo> {
     const { metadata } = this.#components
     checkPolicy(policy)
     this.#checkNodes(policy)
     if (policy.cold !== undefined)
       checkTakesColdFiles(vaultNamed(await metadata.read(options), policy.cold.vault))
     if (policy.keepLocal) await this.#checkRoomForCold(name, policy, options)
-    this.#checkRoomToSet(await metadata.read(options), name, policy)
+    const view = await metadata.read(options)
+    this.#checkRoomToSet(view, name, policy)
+    await this.#checkRedundancyToSet(view, name, policy, { ...options, force })
     await metadata.execute({ type: 'setPolicy', name, policy }, options)
     return this.show(name, options)
+  }
+
+  #checkRedundancyToSet(
+    view: View,
+    name: string,
+    policy: Policy,
+    options: ReductionOptions,
+  ): Promise<void> {
+    // No file uses a policy that doesn't exist yet.
+    const policies = policyNamed(view, name) === undefined ? [] : [name]
+    return checkDriveRedundancy(view, { policies, ...this.#changeOf(view, name, policy) }, options)
+  }
+
+  /** Describes a change after which the files with the policy `name` are stored with `policy`. */
+  #changeOf(view: View, name: string, policy: Policy) {
+    const nodes = stayingMembers(this.#components.members()).length
+    const policyOf = policiesOf(view)
+    const changed: PolicyLookup = (each) => (each === name ? policy : policyOf(each))
+    return { before: { nodes, policyOf }, after: { nodes, policyOf: changed } }
+  }
+
+  async #checkRedundancyToApply(
+    view: View,
+    path: string,
+    policy: Policy,
+    { scope, ...options }: ReductionOptions & ScopeOptions,
+  ): Promise<void> {
+    const place = { directoryId: ROOT_DIRECTORY, names: namesOfPath(path) }
+    const name = policyAt(view, place).policy
+    const change = this.#changeOf(view, name, policy)
+    if (reductionOf(name, change) === undefined) return
+    const { directoryId } = statEntry(view, place)
+    const source = directoryId === undefined ? undefined : folderPolicy(view, directoryId).from
+    async function* affected() {
+      for await (const file of filesAt(view, path, options)) {
+        const follows = directoryId === undefined || (file.isInherited && file.from === source)
+        if (follows && isInScope(scope, file.path)) yield file
+      }
+    }
+    await checkRedundancy(affected(), change, options)
   }
 
   #checkRoomToSet(view: View, name: string, policy: Policy): void {
@@ -250,27 +305,35 @@ export class Policies {
    * @param name the policy. `default` makes the file or folder inherit the policy of its parent
    *   folder.
    * @returns the policy that is now in effect
-   * @throws FAILED_PRECONDITION if there are too few nodes, RESOURCE_EXHAUSTED if there is not
-   *   enough free space for the copies
+   * @throws FAILED_PRECONDITION if there are too few nodes, or if files would lose redundancy and
+   *   `force` is not set
+   * @throws RESOURCE_EXHAUSTED if there is not enough free space for the copies
    */
   async apply(
     path: string,
     name: string,
-    { version: expected, ...options }: AbortOptions & { version?: number } = {},
+    {
+      version: expected,
+      force,
+      scope,
+      ...options
+    }: ReductionOptions & ScopeOptions & { version?: number } = {},
   ): Promise<PolicyInfo> {
     const { metadata } = this.#components
     const place = { directoryId: ROOT_DIRECTORY, names: namesOfPath(path) }
     const view = await metadata.read(options)
+    const parent = { ...place, names: place.names.slice(0, -1) }
+    const inherits = name === DEFAULT_POLICY && place.names.length > 0
+    const next = policiesOf(view)(inherits ? policyAt(view, parent).policy : name)
     if (name !== DEFAULT_POLICY) {
       const policy = await this.show(name, options)
       // Like `default`, `public` stores one copy per node while there are too few nodes.
       if (name !== 'public') this.#checkNodes(policy)
       this.#checkRoom(view, place, policy)
     } else if (overflowVaultOf(view) === undefined) {
-      const parent = { ...place, names: place.names.slice(0, -1) }
-      const inherited = place.names.length === 0 ? name : policyAt(view, parent).policy
-      this.#checkRoom(view, place, policiesOf(view)(inherited))
+      this.#checkRoom(view, place, next)
     }
+    await this.#checkRedundancyToApply(view, path, next, { ...options, force, scope })
     await metadata.execute({ type: 'applyPolicy', place, policy: name, expected }, options)
     return this.show(policyAt(await metadata.read(options), place).policy, options)
   }
@@ -305,12 +368,15 @@ export class Policies {
   /**
    * Removes a policy that is no longer in use.
    * @throws FAILED_PRECONDITION if files still use the policy. The error lists some of their paths.
+   *   Without `force`, also if resetting a built-in policy would cost files their redundancy
    */
-  async remove(name: string, options: AbortOptions = {}): Promise<void> {
+  async remove(name: string, { force, ...options }: ReductionOptions = {}): Promise<void> {
     const { metadata } = this.#components
     const view = await metadata.read(options)
     const files = policyUses(view, name)
     if (files > 0) throw await this.#inUse(view, name, files, options)
+    const builtIn = builtInPolicy(name)
+    if (builtIn) await this.#checkRedundancyToSet(view, name, builtIn, { ...options, force })
     await metadata.execute({ type: 'removePolicy', name }, options)
   }
 

@@ -3,7 +3,7 @@
  */
 
 import type { CID } from 'multiformats/cid'
-import type { AbortOptions } from '../../base/index.js'
+import type { AbortOptions, MonotonicClock } from '../../base/index.js'
 import { cidOfBytes } from '../../content/index.js'
 import {
   asObserved,
@@ -50,10 +50,11 @@ import {
   withColdFiles,
 } from './health.js'
 import { asMachines, type NodeOverview } from './machines.js'
-import { type CopyMember, needsRepair } from './members.js'
+import { type CopyMember, needsRepair, stayingMembers } from './members.js'
 import type { ExtentOverview } from './overview.js'
 import { HistoryOnlyGroups } from './past-groups.js'
 import { ReadableFiles, type ReadableFilesComponents } from './readable-files.js'
+import { StallTimer } from './stall-timer.js'
 import type { UnfinishedRebuild } from './summary.js'
 
 export interface CopiesServiceComponents extends ReadableFilesComponents {
@@ -80,7 +81,11 @@ export interface CopiesServiceComponents extends ReadableFilesComponents {
   /** Requests fresh reports from the members that have reported losses. */
   recheckLosses(options: AbortOptions): Promise<void>
   metrics: Pick<Metrics, 'gauge'>
+  clock: MonotonicClock
 }
+
+/** Time without a completed copy after which the health no longer promises that copying will end. */
+const STALLED_MS = 5 * 60_000
 
 export interface EndangeredPage {
   files: EndangeredFile[]
@@ -98,9 +103,11 @@ export interface EndangeredPage {
 export class CopiesService {
   readonly #components: CopiesServiceComponents
   readonly #pastGroups: HistoryOnlyGroups
+  readonly #copying: StallTimer
 
   constructor(components: CopiesServiceComponents) {
     this.#components = components
+    this.#copying = new StallTimer(components.clock)
     this.#pastGroups = new HistoryOnlyGroups({
       ...components,
       readableFiles: (view) => {
@@ -126,14 +133,19 @@ export class CopiesService {
       needed === 0 &&
       holders.some(({ state }) => state === 'pending') &&
       holders.every(({ peerId, state }) => state === 'pending' || losers.has(peerId))
-    const health = this.#healthOf({
+    const files = {
       groups,
       hasLosses: losses.some(({ lostCount }) => lostCount > 0),
       hasPastLosses: losses.some(({ lost, lostCount }) => lost.length > lostCount),
       pastGroups: this.#pastGroups.among(
         groups.filter((group) => failuresToleratedNow(group, members) < 0 || mayBeLost(group)),
       ),
-    })
+    }
+    const expected = this.#healthOf(files)
+    // Copying doesn't begin before an offline member has had its time to return.
+    const isWaiting = stayingMembers(members).some(({ graceLeftMs }) => graceLeftMs > 0)
+    const isStalled = this.#copying.stalledMs(isWaiting ? 0 : expected.leftBytes) >= STALLED_MS
+    const health = isStalled ? this.#healthOf({ ...files, isStalled }) : expected
     const state = this.#components.state()
     if (state === undefined) return health
     return withColdFiles(health, coldHealthOf(asObserved(state, this.#components.records())))

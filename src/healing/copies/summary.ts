@@ -85,6 +85,7 @@ const WEAKNESSES = {
 }
 
 const ADVICE = {
+  progress: 'Some copies are missing, and none has been completed for several minutes',
   node: 'Some copies are missing: bring the offline machine back, or add another',
   disk: 'There is not enough free space for more copies: add a disk',
   spare: 'There is not enough free space to restore redundancy if a machine fails: add a disk',

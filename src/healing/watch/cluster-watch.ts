@@ -17,7 +17,7 @@ import {
   type NodeReport,
   type SpaceUse,
 } from '../../metadata/index.js'
-import { bytesAwaitingSpace } from '../copies/backlog.js'
+import { type BacklogInput, bytesAwaitingSpace, drainObstacle, leftOn } from '../copies/backlog.js'
 import { bytesPerHolder, mapSummaries } from '../copies/health.js'
 import { asMachines, diskIdOfMember, total } from '../copies/machines.js'
 import type { CopyMember } from '../copies/members.js'
@@ -25,6 +25,7 @@ import type { ExtentOverview } from '../copies/overview.js'
 import { freeSpaceUnder } from '../copies/policies.js'
 import type { CopiesService } from '../copies/service.js'
 import type { Spares } from '../copies/spares.js'
+import { StallTimer } from '../copies/stall-timer.js'
 import { driveFacts } from './drive-facts.js'
 import {
   machineOf,
@@ -105,15 +106,16 @@ export class ClusterWatch {
    * time since which that size has been unchanged.
    */
   #tight = new Map<string, { coldBytes: number; sinceMs: number }>()
-  /** The bytes that remain to be copied or moved, and the monotonic time at which they last decreased. */
-  readonly #work = {
-    repair: { leftBytes: 0, progressMs: 0 },
-    move: { leftBytes: 0, progressMs: 0 },
-  }
+  readonly #repair: StallTimer
+  readonly #move: StallTimer
+  /** The timers of the machines that are being drained, by peer id. */
+  #drains = new Map<string, StallTimer>()
 
   constructor(components: ClusterWatchComponents, { peerId }: { peerId: string }) {
     this.#components = components
     this.#peerId = peerId
+    this.#repair = new StallTimer(components.clock)
+    this.#move = new StallTimer(components.clock)
   }
 
   /**
@@ -201,30 +203,39 @@ export class ClusterWatch {
       reclaimable: reclaimableOnHosts(this.members()),
       overflow: overflow && { name: overflow.name, relieved: this.#relievedBy(overflow, nodes) },
     })
-    if (this.#stalledMs('repair', files?.leftBytes ?? 0) >= REPAIR_STUCK_MS)
+    if (this.#repair.stalledMs(files?.leftBytes ?? 0) >= REPAIR_STUCK_MS)
       facts.push({ code: 'repair-stuck' })
     const { index } = overview
-    const leftBytes = index
-      ? bytesAwaitingSpace({
-          groups: index.groups(),
-          members: members(),
-          policyOf: index.policies.of,
-        })
-      : 0
-    if (this.#stalledMs('move', leftBytes) >= MOVE_STUCK_MS)
+    const input = index && {
+      groups: index.groups(),
+      members: members(),
+      policyOf: index.policies.of,
+    }
+    const leftBytes = input ? bytesAwaitingSpace(input) : 0
+    if (this.#move.stalledMs(leftBytes) >= MOVE_STUCK_MS)
       facts.push({ code: 'no-space-to-move', leftBytes })
+    if (input) facts.push(...this.#stalledDrains(input))
     if (cluster.isElecting) facts.push({ code: 'electing' })
     if (files === undefined) facts.push({ code: 'state-loading' })
     return facts
   }
 
-  /** Returns for how long there have been bytes to copy or move without their number decreasing. */
-  #stalledMs(work: 'repair' | 'move', leftBytes: number): number {
-    const nowMs = this.#components.clock.monotonicMs()
-    const before = this.#work[work]
-    const hasProgressed = before.leftBytes === 0 || leftBytes < before.leftBytes
-    this.#work[work] = { leftBytes, progressMs: hasProgressed ? nowMs : before.progressMs }
-    return nowMs - this.#work[work].progressMs
+  #stalledDrains(input: BacklogInput): Fact[] {
+    const all = [...input.members.values()]
+    const before = this.#drains
+    this.#drains = new Map()
+    return all.flatMap(({ peerId, name, machine = peerId }): Fact[] => {
+      const own = all.filter((each) => (each.machine ?? each.peerId) === peerId)
+      // A host that hands its files to its own disks is not drained as a machine.
+      if (machine !== peerId || own.some(({ leaves }) => !leaves)) return []
+      const peerIds = own.map((each) => each.peerId)
+      const timer = before.get(peerId) ?? new StallTimer(this.#components.clock)
+      this.#drains.set(peerId, timer)
+      const { leftBytes } = leftOn(input.groups, peerIds)
+      if (timer.stalledMs(leftBytes) < MOVE_STUCK_MS) return []
+      const cause = drainObstacle(input, peerIds)
+      return [{ code: 'drain-stalled', member: peerId, name: name || peerId, leftBytes, cause }]
+    })
   }
 
   /**

@@ -112,6 +112,7 @@ export {
   copiesWanted,
   failuresToleratedByPolicies,
   failuresToleratedByPolicy,
+  failuresToleratedOn,
   isCodeWanted,
   isPublicPolicy,
   type PolicyLookup,

@@ -125,6 +125,14 @@ export function failuresToleratedByPolicy({
   return shards - needed
 }
 
+/**
+ * Returns how many node failures a file with this policy can tolerate in a cluster with this many
+ * nodes. With too few for the policy, it is stored as full copies on those that exist.
+ */
+export function failuresToleratedOn(nodes: number, policy: Policy): number {
+  return Math.max(0, Math.min(failuresToleratedByPolicy(policy), nodes - 1))
+}
+
 /** Returns how many node failures the strictest of an extent's policies is meant to tolerate. */
 export function failuresToleratedByPolicies(
   names: readonly string[],

@@ -1245,6 +1245,8 @@ export interface RetireOptions extends AbortOptions {
   mustBeOpen?: boolean
   /** If true, a protected disk is removed even if some of its pins can't be moved. */
   mayLeavePins?: boolean
+  /** If true, a protected disk is retired even if files will tolerate fewer failures. */
+  force?: boolean
 }
 
 export interface RetireProgress {

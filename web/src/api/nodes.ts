@@ -8,9 +8,9 @@ interface Options {
 }
 
 /** Starts moving all files off a node. The drain continues in the background after this returns. */
-export async function drainNode(node: string): Promise<void> {
+export async function drainNode(node: string, force: boolean): Promise<void> {
   const stopping = new AbortController()
-  const events = stream('DurabilityService/DrainNode', { node }, { signal: stopping.signal })
+  const events = stream('DurabilityService/DrainNode', { node, force }, { signal: stopping.signal })
   await events.next()
   stopping.abort()
 }
@@ -44,8 +44,8 @@ export interface NodeSettings {
 }
 
 /** Changes a node's name, zone or kind. */
-export async function setNode(node: string, changes: NodeSettings): Promise<void> {
-  await call('DurabilityService/SetNode', { node, ...changes })
+export async function setNode(node: string, changes: NodeSettings, force: boolean): Promise<void> {
+  await call('DurabilityService/SetNode', { node, ...changes, force })
 }
 
 export type ScrubStatus = ResponseOf<'DurabilityService/ScrubStatus'>
@@ -100,8 +100,9 @@ export async function listPolicies(options: Options): Promise<Policy[]> {
 /** Creates or updates a storage policy. */
 export async function setPolicy(
   policy: Pick<Policy, 'name' | 'needed' | 'shards' | 'keepLocal'>,
+  force: boolean,
 ): Promise<void> {
-  await call('DurabilityService/SetPolicy', policy)
+  await call('DurabilityService/SetPolicy', { ...policy, force })
 }
 
 /** Deletes a storage policy. Fails if a file or folder still uses it. */

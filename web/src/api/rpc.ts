@@ -19,6 +19,8 @@ export class ApiError extends Error {
   readonly hint: string
   /** True if the node has rejected the request only because too many others are running. */
   isBusy = false
+  /** The node's specific cause, such as `REDUCES_REDUNDANCY`, if it gave one. */
+  reason: string | undefined
 
   constructor(code: string, message: string, hint = '') {
     super(message)
@@ -147,7 +149,9 @@ export function errorOf(body: unknown, fallback: string): ApiError {
   const isOffline = reason === 'NODE_STOPPING' || reason === 'NODE_UNREACHABLE'
   const own = isOffline ? 'offline' : (code?.toLowerCase() ?? fallback)
   if (own !== 'unauthenticated')
-    return new ApiError(own, message ?? 'The drive rejected the request.', hint)
+    return Object.assign(new ApiError(own, message ?? 'The drive rejected the request.', hint), {
+      reason,
+    })
   for (const listener of unauthenticatedListeners) listener()
   // Replace the node's message, which talks about tokens and is meant for API clients.
   return ApiError.loginEnded()

@@ -14,6 +14,7 @@ import { MessageBox } from '../ui/message-box'
 import { DrillNote } from './drill'
 import { DiskBar, NodeTags, offlineTextOf } from './node-card'
 import { NodeSettingsForm } from './node-settings'
+import { changeAsking } from './reduction'
 import { capitalised } from './sentence'
 import { Space } from './space'
 import { WhatIf } from './what-if'
@@ -38,7 +39,7 @@ export function NodePage({ node, watched }: { node: NodeState; watched: Watched 
       </header>
       <div className="page">
         <p className="muted small">{factsOf(node, cluster.peerId).join(' · ')}</p>
-        {node.state === 'draining' && <Draining node={node} />}
+        {node.state === 'draining' && <Draining node={node} watched={watched} />}
         <DrillNote node={node} />
         <WhatIf node={node} watched={watched} />
         {node.kind !== 'witness' && <Disks node={node} />}
@@ -67,14 +68,21 @@ function factsOf(node: NodeState, ownId: string): string[] {
   return facts.filter((fact) => typeof fact === 'string' && fact !== '') as string[]
 }
 
-function Draining({ node }: { node: NodeState }) {
+function Draining({ node, watched }: { node: NodeState; watched: Watched }) {
+  const stall = watched.cluster.alerts.find(
+    (alert) => alert.code === 'drain-stalled' && alert.node === node.peerId,
+  )
   return (
     <div className="note" role="status">
       <Icon name="heal" small />
       <p>
-        {node.placedBytes > 0 ? (
+        {stall ? (
           <>
-            <b>Its files are being moved to other nodes.</b> {formatBytes(node.placedBytes)} left.
+            <b>The drain has stalled.</b> {stall.message}.
+          </>
+        ) : node.placedBytes > 0 ? (
+          <>
+            <b>Its files have to move to other nodes.</b> {formatBytes(node.placedBytes)} left.
           </>
         ) : (
           <>
@@ -90,7 +98,11 @@ function Draining({ node }: { node: NodeState }) {
 function Actions({ node, isOwn }: { node: NodeState; isOwn: boolean }) {
   const [isRemoving, setRemoving] = useState(false)
   const name = titleOf(node)
-  const drain = () => drainNode(node.peerId).then(() => showToast(`Draining ${name}`), report)
+  const drain = () =>
+    changeAsking(
+      (force) => drainNode(node.peerId, force),
+      () => showToast(`Draining ${name}`),
+    )
   const undrain = () =>
     undrainNode(node.peerId).then(() => showToast(`${name} is accepting files again`), report)
   const isDraining = node.state === 'draining'

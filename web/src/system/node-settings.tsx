@@ -2,8 +2,8 @@
 import { useState } from 'react'
 import type { NodeState } from '../api/monitor'
 import { type NodeSettings, setNode } from '../api/nodes'
-import { report } from '../state/actions'
 import { showToast } from '../state/toasts'
+import { changeAsking } from './reduction'
 
 const KINDS = [
   ['full-time', 'Full-time: always on, stores files'],
@@ -17,7 +17,10 @@ export function NodeSettingsForm({ node }: { node: NodeState }) {
   const [changes, setChanges] = useState<NodeSettings>({})
   const save = (event: React.FormEvent) => {
     event.preventDefault()
-    setNode(node.peerId, changes).then(() => showToast('Saved'), report)
+    changeAsking(
+      (force) => setNode(node.peerId, changes, force),
+      () => showToast('Saved'),
+    )
   }
   return (
     <section>

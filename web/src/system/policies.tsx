@@ -8,6 +8,7 @@ import { ForAdmins } from '../ui/allowed'
 import { formatBytes, plural } from '../ui/format'
 import { Icon } from '../ui/icons'
 import type { PageProps } from './page'
+import { changeAsking } from './reduction'
 
 /** Describes a policy's redundancy scheme, such as "3 copies" or "4 + 2 parts". */
 function schemeOf({ needed, shards }: Pick<Policy, 'needed' | 'shards'>): string {
@@ -134,10 +135,13 @@ function NewPolicy({ onChange }: { onChange(): void }) {
   const save = (event: React.FormEvent) => {
     event.preventDefault()
     const [needed, shards] = SCHEMES[scheme]!
-    setPolicy({ name, needed, shards, keepLocal }).then(() => {
-      setName('')
-      onChange()
-    }, report)
+    changeAsking(
+      (force) => setPolicy({ name, needed, shards, keepLocal }, force),
+      () => {
+        setName('')
+        onChange()
+      },
+    )
   }
   return (
     <section>

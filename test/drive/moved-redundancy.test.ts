@@ -1,0 +1,48 @@
+/** Moving a file or folder never removes its copies. */
+import { expect, test } from 'vitest'
+import { placeOf, policyAt } from '../../src/metadata/index.js'
+import { randomBytes } from '../support/data.js'
+import { NamespaceWorld, putBytes } from '../support/namespace.js'
+
+async function drive(others: number) {
+  const it = await NamespaceWorld.create()
+  it.addHolders(others)
+  const node = await it.start()
+  for (const [path, policy] of [
+    ['/films', '1-copies'],
+    ['/safe', '3-copies'],
+    ['/site', 'public'],
+    ['/d', 'default'],
+  ] as const) {
+    await node.namespace.mkdir(path)
+    await it.metadata.execute({ type: 'applyPolicy', place: placeOf(path), policy })
+  }
+  for (const [at, path] of ['/a', '/d/b', '/site/c', '/films/e'].entries())
+    await putBytes(node, path, randomBytes(10, at))
+  return {
+    namespace: node.namespace,
+    policyOf: (path: string) => policyAt(it.metadata.state, placeOf(path)),
+  }
+}
+
+test('entries that are moved to a folder with a weaker policy keep their redundancy', async () => {
+  const { namespace, policyOf } = await drive(2)
+  await namespace.move('/a', '/films')
+  await namespace.move('/d', '/films/renamed', { exactly: true })
+  await namespace.move('/site/c', '/films/e')
+  for (const path of ['/films/a', '/films/renamed', '/films/e'])
+    expect(policyOf(path).policy, path).toBe('3-copies')
+})
+
+test('a move that fails, or that loses no copy, leaves the entry without a policy of its own', async () => {
+  const { namespace, policyOf } = await drive(2)
+  await expect(namespace.move('/a', '/films/missing/a')).rejects.toMatchObject({
+    code: 'NOT_FOUND',
+  })
+  expect(policyOf('/a')).toEqual({ policy: 'default' })
+  await namespace.move('/films/e', '/safe')
+  expect(policyOf('/safe/e').from).toBe('/safe')
+  const single = await drive(0)
+  await single.namespace.move('/a', '/films')
+  expect(single.policyOf('/films/a').policy).toBe('1-copies')
+})
