@@ -170,6 +170,18 @@ test('`set` changes only the given settings', async () => {
   ])
 })
 
+test('a second `--except` keeps the first, until `--all` takes it back', async () => {
+  const { local, remote, sync, ok, json, drive } = start({ shared: '1', 'a/': '', 'b/': '' })
+  await ok('add', 'docs', remote, '--except', 'a')
+  writeTree(local, { 'a/private': '2' })
+  expect(await json('set', 'docs', '--except', 'b')).toMatchObject([{ except: ['a', 'b'] }])
+  await sync('run')
+  expect(await drive()).toEqual({ shared: '1' })
+  expect(await json('set', 'docs', '--all', '--except', 'b')).toMatchObject([{ except: ['b'] }])
+  await sync('run')
+  expect(await drive()).toEqual({ shared: '1', 'a/private': '2' })
+})
+
 test('a mass change waits for `resume --apply`, which does not approve a larger one', async () => {
   const { local, remote, sync, ok, json, drive } = start(manyFiles(22))
   await ok('add', 'docs', remote)

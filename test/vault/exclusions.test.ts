@@ -83,6 +83,16 @@ test('incremental backups follow changed exclusions, and folders that move acros
   await home.ok('vault check')
 })
 
+test('a second --except keeps the first, unless it follows --no-except', async () => {
+  const files = { kept: 'k', 'a/1': 'a', 'b/2': 'b', 'c/3': 'c' }
+  const home = await Home.with(files, { flags: '--except /files/a' })
+  await home.ok('vault set v --except /files/b')
+  await home.ok('vault take-over v --except /files/c')
+  await expectRestored(home, { 'files/kept': 'k' })
+  await home.ok('vault set v --no-except --except /files/b --except /files/c')
+  await expectRestored(home, { 'files/kept': 'k', 'files/a/1': 'a' })
+})
+
 test('exclusions that are mistyped, contradict --path, or would hide cold files are rejected', async () => {
   const home = await Home.with({ a: 'one', 'sub/b': 'two' })
   await home.ok('mkdir /other')

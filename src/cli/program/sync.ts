@@ -111,7 +111,10 @@ export function addSyncCommands({ act, leaf, group }: Build): void {
         'remove an ignore pattern shown by "sync ls"; may be repeated',
         repeated,
       )
-      .option('--all', 'sync all subfolders again')
+      .option(
+        '--all',
+        'sync all subfolders again, apart from any --only or --except in this command',
+      )
       .option('--local <folder>', 'new location of the local folder, after you have moved it')
       .option(
         '--remote <path>',
@@ -163,7 +166,7 @@ function pairOptions(command: Command): Command {
     .option('--only <subfolder>', 'sync only this subfolder; may be repeated', repeated)
     .option(
       '--except <subfolder>',
-      "don't keep a local copy of this subfolder; may be repeated",
+      "don't keep a local copy of this subfolder; may be repeated, and adds to earlier ones",
       repeated,
     )
     .option(

@@ -1,9 +1,20 @@
 /** Defines the `vault` subcommands. */
+
 import { type Command, Option } from 'commander'
 import { durationArgument, pastTime, sizeArgument } from '../options.js'
+import { repeated } from './access.js'
 import type { Build } from './build.js'
 
-const repeated = (value: string, before?: string[] | false) => [...(before || []), value]
+/** The value of `--except`. It keeps the earlier exclusions unless it follows `--no-except`. */
+export interface Exclusions {
+  paths: string[]
+  keepsOthers: boolean
+}
+
+const excluding = (path: string, before?: Exclusions | false): Exclusions =>
+  before
+    ? { ...before, paths: [...before.paths, path] }
+    : { paths: [path], keepsOthers: before !== false }
 
 /** Adds the options that locate an S3 store. */
 export function withStore(command: Command): Command {
@@ -20,10 +31,13 @@ function withExclusions(command: Command): Command {
   return command
     .option(
       '--except <folder>',
-      'exclude this folder or bucket from the backup; may be repeated, and replaces the previous list',
-      repeated,
+      'exclude this folder or bucket from the backup; may be repeated, and adds to earlier ones',
+      excluding,
     )
-    .option('--no-except', 'clear the list of excluded folders')
+    .option(
+      '--no-except',
+      'clear the list of excluded folders; a following --except starts a new one',
+    )
 }
 
 function withSettings(command: Command): Command {

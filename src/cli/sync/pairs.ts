@@ -15,7 +15,8 @@
  *   and secrets.
  * - A subfolder given to `--only` is rejected if it is known not to exist on either side, because a
  *   typo would deselect all the real subfolders.
- * - Ignore patterns are added and removed individually, and are never replaced as a list.
+ * - A new ignore pattern or `--except` subfolder is added to the earlier ones, because dropping one
+ *   would upload what it keeps local.
  *
  * When a pair has halted to ask the user a question, `sync resume` saves the decision for the
  * pair's next pass.
@@ -302,8 +303,8 @@ function changedPair(context: CommandContext, before: SyncPair, options: PairOpt
     throw usageError('--keep-removed requires --upload-only or --download-only')
   if (limit > 0 && limit < LIMIT_BYTES_MIN)
     throw usageError(`--limit ${limit} is too low`, 'use 16KiB or more, or 0 for no limit')
-  const subfolders = (given: string[] | undefined, old: readonly string[]) =>
-    given?.map((each) => subfolder(context, each, local)) ?? (options.all ? [] : old)
+  const subfolders = (given: string[] = []) => given.map((each) => subfolder(context, each, local))
+  const kept = options.all ? { only: [], except: [] } : before
   return {
     ...before,
     local,
@@ -311,8 +312,8 @@ function changedPair(context: CommandContext, before: SyncPair, options: PairOpt
     direction,
     keepsRemoved,
     asks: options.ask ?? before.asks,
-    only: subfolders(options.only, before.only),
-    except: subfolders(options.except, before.except),
+    only: options.only ? subfolders(options.only) : kept.only,
+    except: [...new Set([...kept.except, ...subfolders(options.except)])],
     ignore: withPatterns(before, options),
     limitBytesPerSecond: limit,
   }
@@ -402,7 +403,7 @@ async function noteSize(context: CommandContext, pair: SyncPair): Promise<void> 
  */
 async function checkSelection(
   context: CommandContext,
-  { local, remote, only, except }: SyncPair,
+  { local, remote, only }: SyncPair,
   options: PairOptions,
 ): Promise<void> {
   const { checkResponsive, isPattern } = await import('../../sync/index.js')
@@ -414,7 +415,8 @@ async function checkSelection(
       'use a single .gitignore pattern, relative to the synced folder, with at most four * and two **'
     throw usageError(`--ignore ${JSON.stringify(wrong)} would not match any files`, hint)
   }
-  const names = [...(options.only ? only : []), ...(options.except ? except : [])]
+  const given = [...(options.only ?? []), ...(options.except ?? [])]
+  const names = given.map((each) => subfolder(context, each, local))
   if (names.length > 0) await checkResponsive(local, context)
   for (const name of names) {
     if (existsSync(join(local, name))) continue

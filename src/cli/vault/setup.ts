@@ -4,6 +4,7 @@ import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
+import type { Exclusions } from '../program/vault.js'
 import { answerTo, isInteractive } from '../questions.js'
 import { accessOf, givenAddress, readCredentials, readRecoveryWords } from './access.js'
 import { chosenVaults } from './status.js'
@@ -37,9 +38,10 @@ function settingsOf(options: Options) {
  * Returns the folders to exclude according to `--except` or `--no-except`, or undefined if the
  * exclusions should not change.
  */
-function exclusionsOf(options: Options): { paths: string[] } | undefined {
-  const { except } = options as { except?: string[] | false }
-  return except === undefined ? undefined : { paths: (except || []).map(clusterPath) }
+function exclusionsOf(options: Options): Exclusions | undefined {
+  const { except } = options as { except?: Exclusions | false }
+  if (except === false) return { paths: [], keepsOthers: false }
+  return except && { ...except, paths: except.paths.map(clusterPath) }
 }
 
 /** Prints the folders that the vault excludes, if `--except` was given. */

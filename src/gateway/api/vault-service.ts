@@ -139,7 +139,9 @@ function changesOf(options: VaultOptions | undefined): VaultChanges {
     ca,
     login: login && { accessKeyId, secretAccessKey, sessionToken },
     paths: paths.length > 0 ? paths : undefined,
-    excludedPaths: excluded?.paths,
+    ...(excluded?.keepsOthers
+      ? { addedExclusions: excluded.paths }
+      : { excludedPaths: excluded?.paths }),
     limitBytesPerSecond,
     lockMs,
     isOverflow,

@@ -124,6 +124,8 @@ export type VaultChanges = Partial<
     Pick<VaultSettings, 'paths' | 'excludedPaths' | 'limitBytesPerSecond' | 'lockMs' | 'isOverflow'>
 > & {
   login?: VaultLogin
+  /** Folders to exclude in addition to those that the vault excludes already. */
+  addedExclusions?: readonly string[]
 }
 
 const DEFAULTS: VaultSettings = {
@@ -626,14 +628,16 @@ export class VaultSetup {
    */
   async #changed(
     before: VaultSettings,
-    { login, ...changes }: VaultChanges,
+    { login, addedExclusions = [], ...changes }: VaultChanges,
     view?: View,
   ): Promise<Access> {
     const given = Object.entries(changes).filter(([, value]) => value !== undefined)
     const folders = changes.paths && view && { paths: foldersOf(view, changes.paths) }
     const settings: VaultSettings = { ...before, ...Object.fromEntries(given), ...folders }
     if (view !== undefined) {
-      const excludedPaths = exclusionsOf(view, settings, before.excludedPaths ?? [])
+      const wanted = [...(settings.excludedPaths ?? []), ...addedExclusions]
+      const scope = { ...settings, excludedPaths: wanted }
+      const excludedPaths = exclusionsOf(view, scope, before.excludedPaths ?? [])
       Object.assign(settings, { excludedPaths })
     }
     checkSettings(settings)
