@@ -80,6 +80,24 @@ describe('service', () => {
     ])
   })
 
+  test('service install: refuses settings that the service would not get, until they are saved', async () => {
+    const { env: base, unit } = await systemd()
+    const node = await fakeNode()
+    const env = { ...base, DPS_NODE_MODE: 'local_only', DPS_OUTPUT_PROGRESS: 'false' }
+    const refused = await node.cli(['service', 'install', '--log-level', 'debug'], {
+      env: { ...env, DPS_OPENID_CLIENT_SECRET: 'hunter2' },
+    })
+    expect(refused.code).not.toBe(0)
+    expect(refused.stderr).toContain('without DPS_NODE_MODE, DPS_OPENID_CLIENT_SECRET, the flag')
+    for (const words of ['node.mode local_only', 'openid.client_secret SECRET', 'log.level debug'])
+      expect(refused.stderr).toContain(`config set ${words}`)
+    await expect(readFile(unit)).rejects.toThrow('ENOENT')
+
+    await writeFile(join(node.dataDir, 'config.toml'), '[node]\nmode = "local_only"\n')
+    const { code, stderr } = await node.cli(['service', 'install'], { env })
+    expect(code, stderr).toBe(0)
+  })
+
   test('service install: a manually started node must be stopped first', async () => {
     const { env } = await systemd('[ "$2" = is-active ] && exit 3')
     const { code, stderr } = await (await fakeNode()).cli(['service', 'install'], { env })

@@ -147,8 +147,8 @@ describe.skipIf(!canMakeHosts())('executable', () => {
     const impatient = `const set = setInterval; setInterval = (run) => (setInterval = set)(run, 200)`
     fs.writeFileSync(join(home, 'impatient.cjs'), impatient)
     const install = `install -D ${executable} .local/bin/dps-node`
-    const quic = 'DPS_NETWORK_LISTEN=/ip4/127.0.0.1/udp/0/quic-v1'
-    const service = `${quic} NODE_OPTIONS="--require $HOME/impatient.cjs" dps-node service install`
+    const quic = 'dps-node init; dps-node config set network.listen /ip4/127.0.0.1/udp/0/quic-v1'
+    const service = `${quic}; NODE_OPTIONS="--require $HOME/impatient.cjs" dps-node service install`
     expect(await sh(`${install}; ${service}`)).toContain('http://127.0.0.1:4180')
     const unit = fs.readFileSync(join(home, '.config/systemd/user/dps-node.service'), 'utf8')
     expect(unit).toContain(`ExecStart=${home}/.local/bin/dps-node start\n`)

@@ -15,6 +15,7 @@ import { Launchd } from './launchd.js'
 import type { ServiceManager } from './manager.js'
 import { Systemd } from './systemd.js'
 import { TaskScheduler } from './task-scheduler.js'
+import { refuseUnsavedSettings } from './unsaved-settings.js'
 
 const POLL_MS = 100
 /**
@@ -42,6 +43,7 @@ export const serviceInstall: CliCommand = async (context, _args, options) => {
       hint: 'before installing the service, stop it with: dps-node stop',
     })
   }
+  await refuseUnsavedSettings(context)
   const command = [...program, 'start', ...dataDirArguments(dataDir)]
   const notes = await service.install(command)
   const onWait = () =>
