@@ -559,6 +559,24 @@ test('names: a publisher can neither raise the default limit nor break the list 
   expect(await pinsOf(second)).toMatchObject([{ named: { sizeBytesMax: 2 ** 30 } }])
 })
 
+test.each([[[]], [['--policy', '1-copies']]])(
+  'publish a b %j: the files are withdrawn together with their folder',
+  async (flags) => {
+    const publisher = await start()
+    const stranger = await startStranger(publisher)
+    const cwd = tempDir()
+    const run = (...args: string[]) => cli(['--data-dir', publisher.dataDir, ...args], { cwd })
+    for (const name of ['a', 'b']) writeFileSync(join(cwd, name), randomBytes(1_000))
+    const { stdout } = await run('publish', 'a', 'b', '--store', ...flags)
+    const cids = [...stdout.matchAll(/^added (\S+)/gm)].map(([, cid]) => cid!)
+    const served = () => Promise.all(cids.map((cid) => stranger.isServed(publisher, cid)))
+    await run('gc')
+    expect(await served()).toEqual([true, true, true])
+    expect((await run('pin', 'rm', cids[2]!)).code).toBe(0)
+    await expect.poll(served, { timeout: 10_000 }).toEqual([false, false, false])
+  },
+)
+
 test('names: the entries of an uploaded folder end with its name', async () => {
   const publisher = await start()
   const stranger = await startStranger(publisher)

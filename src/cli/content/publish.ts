@@ -119,8 +119,8 @@ export const publish: CliCommand = async (context, [given], options) => {
     ...(friends && { friends }),
     ttlMs: settings.ttlMs,
     name: isBundled ? '' : (name ?? ''),
-    // The parts of a named bundle get no pins, because those would outlive its version.
-    ...(isBundled ? naming && { noPin: true } : naming),
+    // The parts of a bundle get no pins, because those would keep them public after its own ends.
+    ...(isBundled ? { noPin: true } : naming),
   }
   context.progress.start('publishing')
   const forceRead = options.forceRead === true
@@ -152,7 +152,7 @@ export const publish: CliCommand = async (context, [given], options) => {
     }
   }
   await publishRun()
-  if (policy !== undefined) {
+  if (policy !== undefined && !isBundled) {
     for (const { cid, name } of report.roots) {
       await pinContent(context, cid, { name: wire.name || name, policy })
     }
