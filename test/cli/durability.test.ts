@@ -119,7 +119,7 @@ async function* drained() {
   yield { peerId: 'p2', leftBytes: 0, isEmpty: true }
 }
 
-test('node drain and remove: wait until nothing is left on the node', async () => {
+test('node drain and remove: wait until the drive has no files on the node, and mention its pins', async () => {
   const drains: Partial<DrainControl> = { drain: drained, undrain: async () => ({ peerId: 'p2' }) }
   const removed: string[] = []
   const cluster = {
@@ -131,7 +131,10 @@ test('node drain and remove: wait until nothing is left on the node', async () =
   const id = { peerId: '12D3KooWself', name: 'desk', addrs: [], protocols: [] }
   const node = { id: async () => ({ ...id, version: '1', instanceId: 'i', nodeVersion: 'v20' }) }
   const { cli } = await fakeNode({ drains, cluster, node })
-  expect((await cli(['node', 'drain', 'nas'])).stdout).toBe('nothing is left on nas\n')
+  expect(await cli(['node', 'drain', 'nas'])).toMatchObject({
+    stdout: 'no file of the drive is left on nas\n',
+    stderr: expect.stringContaining('that nas pinned or published without a policy stay there'),
+  })
   expect((await cli(['node', 'undrain', 'nas'])).stdout).toBe('nas will receive files again\n')
   expect(removed).toEqual([])
   const json = await cli(['node', 'remove', 'nas', '--json'])

@@ -86,7 +86,9 @@ test('node remove: a node leaves once it is drained, and no file loses a copy', 
   const [first, second, ...others] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
   const original = await putFolder(first, SIZES)
   const removed = await second.ok(['node', 'remove', first.peerId])
-  expect(removed.stdout).toBe(`nothing is left on ${first.peerId}\nremoved ${first.peerId}\n`)
+  expect(removed.stdout).toBe(
+    `no file of the drive is left on ${first.peerId}\nremoved ${first.peerId}\n`,
+  )
   const nodes = (await second.ok(['node', 'ls', '--json'])).stdout.trim().split('\n')
   expect(nodes.map((line) => JSON.parse(line).peerId)).not.toContain(first.peerId)
   expect(await failuresTolerated(second)).toBeGreaterThanOrEqual(0)

@@ -273,7 +273,7 @@ test(
     for (let i = 0; i < SIZES.small / 20; i++)
       await writeRandomFile(join(some, `${i}`), SMALL_BYTES_MAX, 30_000 + i)
     await second.ok(['put', '-r', some, '/meanwhile'], { timeoutMs: TIMEOUT_MS })
-    expect((await drained).stdout).toContain('nothing is left')
+    expect((await drained).stdout).toContain('no file of the drive is left')
     await third.kill()
     await expectWholeAt(second)
     await third.start()

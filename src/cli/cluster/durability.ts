@@ -218,7 +218,10 @@ async function drain(
     context.progress.update(totalBytes - event.leftBytes, totalBytes)
     if (!event.isEmpty) continue
     if (context.json) context.value({ event: 'drained', peerId, ...vaultsField(folderVaults) })
-    else context.line(leftOn(shown(node), folderVaults))
+    else context.line(leftOn(shown(node), folderVaults, 'no file of the drive'))
+    context.note(
+      `files that ${shown(node)} pinned or published without a policy stay there; before you erase it, list them on that machine with "pin ls"`,
+    )
     return peerId
   }
   throw incompleteStreamError()

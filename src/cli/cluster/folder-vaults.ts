@@ -10,9 +10,11 @@ import { shown } from '../output/format.js'
 /**
  * Returns the line to print after a node or disk has been emptied. It lists any vaults that are
  * still there.
+ *
+ * @param what what is known to be gone, as the subject of "is left"
  */
-export function leftOn(place: string, folderVaults: readonly string[]): string {
-  if (folderVaults.length === 0) return `nothing is left on ${place}`
+export function leftOn(place: string, folderVaults: readonly string[], what = 'nothing'): string {
+  if (folderVaults.length === 0) return `${what} is left on ${place}`
   return `${place} still has ${folderVaults.map((name) => `the vault '${shown(name)}'`).join(' and ')}`
 }
 
