@@ -19,7 +19,7 @@ import {
   BitswapServer,
   CopyKeeper,
   type CopyKeeperComponents,
-  ExposedPins,
+  exposedPinsWorker,
   FilesService,
   IpfsContents,
   ipfsAnnouncer,
@@ -92,7 +92,6 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     isInTicket: (root, peer) => swarm?.network.isInTicket(root, peer) === true,
     connectedPeers: () => host?.peers().map(({ peerId }) => peerId) ?? [],
   })
-  const exposedPins = new ExposedPins({ references, metadata, log })
   const integrity = new PinIntegrity(
     {
       store,
@@ -172,12 +171,12 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
   if (swarm !== undefined && settings.provide.strategy !== 'none') {
     background.push(pinAnnouncer({ references, discovery: swarm.discovery, log }))
   }
-  if (host !== undefined && settings.node.mode !== 'cluster_only') background.push(exposedPins)
+  if (host !== undefined && settings.node.mode !== 'cluster_only')
+    background.push(exposedPinsWorker({ references, metadata, log }))
   return {
     files,
     orders,
     privacy,
-    exposedPins,
     integrity,
     cache,
     ipfs: ipfs.contents,

@@ -52,7 +52,6 @@ export function registerProblemSources(environment: Environment, planes: Planes)
     ...components,
     data.paths.keptBranches,
     data.orders,
-    data.exposedPins,
     data.integrity,
     metadataParts.machine.pinStores,
     collector,

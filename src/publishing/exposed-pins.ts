@@ -1,71 +1,33 @@
-/** Reports the migrated pins that let anyone fetch a private file of the drive. */
-import type { CID } from 'multiformats/cid'
-import { DAY_MS, PacedWorker, type Part, systemTime } from '../base/index.js'
+/** Ends the pins from before 0.4.0 that let anyone fetch a private file of the drive. */
+import { DAY_MS, PacedWorker, systemTime } from '../base/index.js'
 import { formatCid } from '../content/index.js'
-import type { Fact } from '../health/index.js'
 import { isPrivate, type StateReader } from '../metadata/index.js'
 import type { Log } from '../observability/index.js'
-import type { Pin, References } from '../store/index.js'
+import { claimsOf, type References } from '../store/index.js'
 
-/** Interval at which the reported pins are checked again, so that the problem clears soon. */
-const RECHECK_MS = 5_000
-/** Lets the replica catch up before the first scan. */
-const START_MS = 3_000
+/** Pause before the second scan, which lets the replica catch up. */
+const CATCH_UP_MS = 10_000
 
 export interface ExposedPinsComponents {
-  references: Pick<References, 'pins' | 'pinOf'>
+  references: Pick<References, 'pins' | 'endPin'>
   metadata: StateReader
   log: Log
 }
 
-/** Scans the pins at startup and once a day. */
-export class ExposedPins implements Part {
-  readonly serviceId = 'exposed-pins'
-  readonly #components: ExposedPinsComponents
-  readonly #worker: PacedWorker
-  #exposed: CID[] = []
-
-  constructor(components: ExposedPinsComponents) {
-    this.#components = components
-    const context = { ...systemTime, log: components.log }
-    const init = {
-      name: this.serviceId,
-      share: 0.1,
-      delayMs: START_MS,
-      retryMaxMs: DAY_MS,
-      isBestEffort: true,
+/** Creates the worker that scans the pins at startup and once a day. The drive keeps the files. */
+export function exposedPinsWorker(components: ExposedPinsComponents): PacedWorker {
+  const { references, metadata, log } = components
+  let scans = 0
+  const step = async (signal: AbortSignal) => {
+    const view = await metadata.read({ signal, stale: true })
+    for await (const pin of references.pins({ signal })) {
+      if (pin.isIntended || !isPrivate(view, pin.cid)) continue
+      for (const { by } of claimsOf(pin)) await references.endPin(pin.cid, by)
+      const fields = { cid: formatCid(pin.cid), name: pin.name }
+      log.warn(fields, 'ended an old pin that let anyone fetch a private file of the drive')
     }
-    this.#worker = new PacedWorker(context, (signal) => this.#step(signal), init)
+    return ++scans === 1 ? CATCH_UP_MS : DAY_MS
   }
-
-  /** Schedules the first scan. */
-  async start(): Promise<void> {
-    this.#worker.start()
-  }
-
-  /** Stops scanning. */
-  async stop(): Promise<void> {
-    await this.#worker.stop()
-  }
-
-  /** Reports the exposed files that the last check found. */
-  facts(): Fact[] {
-    const [first] = this.#exposed
-    if (first === undefined) return []
-    return [{ code: 'private-file-pinned', count: this.#exposed.length, cid: formatCid(first) }]
-  }
-
-  async #step(signal: AbortSignal): Promise<number> {
-    const { references, metadata } = this.#components
-    const view = await metadata.read({ stale: true })
-    const pins =
-      this.#exposed.length === 0
-        ? references.pins({ signal })
-        : await Promise.all(this.#exposed.map((cid) => references.pinOf(cid)))
-    const exposed: CID[] = []
-    for await (const pin of pins as AsyncIterable<Pin | undefined>)
-      if (pin !== undefined && !pin.isIntended && isPrivate(view, pin.cid)) exposed.push(pin.cid)
-    this.#exposed = exposed
-    return exposed.length > 0 ? RECHECK_MS : DAY_MS
-  }
+  const init = { name: 'exposed-pins', share: 0.1, retryMaxMs: DAY_MS, isBestEffort: true }
+  return new PacedWorker({ ...systemTime, log }, step, init)
 }

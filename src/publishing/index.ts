@@ -19,7 +19,7 @@ export {
   type ResolveNameOptions,
 } from './copies/name-resolver.js'
 export { SeenNames } from './copies/seen-names.js'
-export { ExposedPins } from './exposed-pins.js'
+export { exposedPinsWorker } from './exposed-pins.js'
 export { BitswapBlocks } from './ipfs/bitswap-blocks.js'
 export { BitswapServer } from './ipfs/bitswap-server.js'
 export { GatewayBlocks } from './ipfs/gateway-blocks.js'

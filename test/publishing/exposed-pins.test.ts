@@ -7,7 +7,7 @@ import { cli } from '../cli/support.js'
 import { startPeer } from '../support/nodes.js'
 import { eventually, tempDir } from '../support/temp.js'
 
-test('a migrated pin of a private file is reported until it is removed', async () => {
+test('a migrated pin of a private file ends when the node starts, and the drive keeps the file', async () => {
   const { node, dataDir } = await startPeer('nas')
   const run = async (...args: string[]) => (await cli(['--data-dir', dataDir, ...args])).stdout
   const path = join(tempDir(), 'tax.pdf')
@@ -21,9 +21,12 @@ test('a migrated pin of a private file is reported until it is removed', async (
   migrated.mockRestore()
   expect(await run('put', path, '/tax.pdf')).toContain('/tax.pdf')
   await node.stop()
-  await startPeer('nas', {}, dataDir)
-  const isReported = async () => (await run('status')).includes('anyone can fetch 1 private file')
-  await eventually('it is reported', isReported)
-  await run('pin', 'rm', cid)
-  await eventually('it clears', async () => !(await isReported()))
+  const { client } = await startPeer('nas', {}, dataDir)
+  const isPublic = () =>
+    client.content.offerToIpfs({ cid }).then(
+      () => true,
+      ({ message }) => !/is not public/.test(message),
+    )
+  await eventually('the pin has ended', async () => !(await isPublic()))
+  expect(await run('cat', '/tax.pdf')).toBe('private')
 })
