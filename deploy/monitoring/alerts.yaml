@@ -590,14 +590,6 @@ groups:
           summary: "A backup includes what looks like another vault."
           description: 'For the place and the remedy, run `dps-node status`.'
 
-      - alert: DpsPrivateFilePinned
-        expr: max by (job, code) (dps_problem{code="private-file-pinned"}) > 0
-        for: 30s
-        labels: { severity: warning }
-        annotations:
-          summary: "An old pin lets anyone fetch a private file of the drive."
-          description: 'For the place and the remedy, run `dps-node status`.'
-
       - alert: DpsPinsIncomplete
         expr: max by (job, code) (dps_problem{code="pins-incomplete"}) > 0
         for: 30s
@@ -700,6 +692,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A relay doesn't respond, or has revoked the drive."
+          description: 'For the place and the remedy, run `dps-node status`.'
+
+      - alert: DpsRelayOutdated
+        expr: max by (job, code) (dps_problem{code="relay-outdated"}) > 0
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "A relay is too old to lock out a machine that was removed from the drive."
           description: 'For the place and the remedy, run `dps-node status`.'
 
       - alert: DpsWebNameRefused

@@ -920,18 +920,6 @@ const KINDS = {
 
   // ---- Publications
 
-  'private-file-pinned': node<{ count: number; cid: string }>({
-    summary: 'An old pin lets anyone fetch a private file of the drive.',
-    title: 'Anyone can fetch a private file',
-    serviceId: 'files',
-    // Whoever knows the CID can fetch the file.
-    audience: 'admins',
-    action: 'review',
-    message: ({ count, cid }) =>
-      `anyone can fetch ${plural(count, 'private file')} of the drive by CID, because this node pins ${count > 1 ? 'them, such as' : 'it:'} ${cid}`,
-    hint: ({ cid }) =>
-      `if it is meant to be public, publish the file again. Otherwise run on that machine: dps-node pin rm ${cid}`,
-  }),
   'pins-incomplete': node<{ count: number; cid: string }>({
     summary: 'Pins have lost data together with a disk, because they have no redundancy.',
     title: 'Some pins are incomplete',
@@ -1123,6 +1111,16 @@ const KINDS = {
     message: ({ cause }) => `${cause.message}, so nobody can connect through it`,
     hint: ({ subject, cause }) =>
       `${cause.hint ?? 'check the relay'}; if you no longer need it, run: dps-node relay rm ${shellWord(subject)}`,
+  }),
+  'relay-outdated': node<{ subject: string }>({
+    summary: 'A relay is too old to lock out a machine that was removed from the drive.',
+    title: 'A removed machine can still use a relay',
+    serviceId: 'host',
+    id: 'CODE/SUBJECT/MACHINE',
+    action: 'review',
+    message: ({ subject }) =>
+      `the relay ${subject} is too old to change the drive's secret, so a removed machine can still use it and pose as your web address`,
+    hint: () => "ask the relay's operator to update dps-node; the secret then changes by itself",
   }),
   'web-name-refused': node<Caused & { subject: string }>({
     summary: "No relay passes browsers on to the drive's web address.",

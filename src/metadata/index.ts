@@ -234,7 +234,6 @@ export {
   folderPolicy,
   GRANTS_MAX,
   hasPath,
-  hasPublicFiles,
   historyUntilMs,
   identityOf,
   infoOf,

@@ -176,6 +176,7 @@ export class Host implements Part, StreamOpener {
       connector: () => this.libp2p.services.connector,
       onChange: () => this.#background.run(this.#storeOwnAddresses()),
       onAttached: () => this.web.retryNow(),
+      presentLocally: (grant) => households?.authenticate(grant),
       log: this.#log,
     })
     this.web = new WebClaims(this.relays, this.#log)

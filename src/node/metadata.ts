@@ -28,6 +28,7 @@ import {
   Drills,
   grantBinder,
   History,
+  linkSweeper,
   MemberKeys,
   MetadataClient,
   memberTitles,
@@ -40,6 +41,7 @@ import {
   type QuorumLoss,
   Replica,
   RollbackDetector,
+  relayCredentialWorker,
   S3Keys,
   SyncQuestions,
   sealSchedule,
@@ -235,6 +237,8 @@ export function metadataPlane(environment: Environment, init: MetadataPlaneInit)
     sessionSweeper({ clock, timers, log, metadata }),
     tokenSweeper({ clock, timers, log, metadata }),
     grantBinder({ clock, timers, log, metadata }),
+    linkSweeper({ clock, timers, log, metadata }),
+    relayCredentialWorker({ clock, timers, log, metadata }),
   ]
   const drills = new Drills({
     cluster,

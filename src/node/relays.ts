@@ -121,8 +121,11 @@ export class DriveRelays implements Part, RelayControl {
     })
   }
 
-  async #set(peerId: string, relay: RelayGrant | undefined, options: AbortOptions): Promise<void> {
+  async #set(peerId: string, grant: RelayGrant | undefined, options: AbortOptions): Promise<void> {
     const { metadata } = this.#components
+    // A restored grant may have a changed credential, which the leader then changes once more.
+    const changes = grant?.changes && { former: grant.changes.former, lockedOut: [] }
+    const relay = grant && { ...grant, changes }
     await metadata.execute({ type: 'setRelay', peerId, ...(relay && { relay }) }, options)
     await this.#follow(await metadata.read(options))
   }

@@ -55,19 +55,6 @@ test('trash empty says that the locked history keeps files', async () => {
   expect(stderr).toContain('files in locked history snapshots are kept')
 })
 
-test('rm -r says that public files in a removed folder stay public', async () => {
-  const { cli, put } = await node()
-  await cli(['mkdir', '/dir'])
-  await put('/dir/b', 'one')
-  await cli(['mkdir', '-p', '/open/sub'])
-  await cli(['put', '-', '/open/sub/p', '--policy', 'public'], { stdin: [Buffer.from('p')] })
-  await put('/c', 'two')
-  const note = 'in a removed folder stay public while the folder is in the trash'
-  expect((await cli(['rm', '/c'])).stderr).not.toContain(note)
-  expect((await cli(['rm', '-r', '/dir'])).stderr).not.toContain(note)
-  expect((await cli(['rm', '-r', '/open'])).stderr).toContain(note)
-})
-
 test('versions lists earlier versions, and restore accepts their numbers', async () => {
   const { cli, put, textAt } = await node()
   for (const text of ['1', '22', '333']) await put('/a', text)

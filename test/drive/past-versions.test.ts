@@ -1,7 +1,7 @@
 /** Undo, versions and trash, with real contents. */
 import { describe, expect, test } from 'vitest'
 import type { PastEntry, UndoneEntry } from '../../src/drive/index.js'
-import { isPrivate } from '../../src/metadata/index.js'
+import { isPublic } from '../../src/metadata/index.js'
 import { collect } from '../support/files.js'
 import { collected, NamespaceWorld, type Process } from '../support/namespace.js'
 
@@ -68,7 +68,7 @@ describe('past versions', () => {
     expect(await node.namespace.past.empty({ all: true })).toBe(1)
   })
 
-  test('a removed public file becomes private, but the files of a removed folder do not', async () => {
+  test('public files stay private after a restore, even if the leader has not seen their removal', async () => {
     const world = await NamespaceWorld.create()
     const node = await world.start()
     await node.namespace.mkdir('/dir')
@@ -79,8 +79,9 @@ describe('past versions', () => {
     }
     await node.namespace.remove('/a')
     await node.namespace.remove('/dir', { recursive: true })
+    for (const path of ['/a', '/dir']) await node.namespace.past.restore(path)
     const state = await world.metadata.read()
-    expect(cids.map((cid) => isPrivate(state, cid))).toEqual([true, false])
+    expect(cids.map((cid) => isPublic(state, cid))).toEqual([false, false])
   })
 
   test('a version can be restored to its own path or to another one', async () => {

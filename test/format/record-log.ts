@@ -150,6 +150,9 @@ async function members({ run }: Recorder): Promise<void> {
   await run({ type: 'setRelay', peerId: A, relay })
   const web = { name: 'drive.example.org', allowsLogin: true, acmeUrl: 'https://ca.example/dir' }
   await run({ type: 'setWebAddress', web: { ...web, peerId: A } })
+  const changes = { former: [relay.credential], lockedOut: [2] }
+  const changed = { ...relay, credential: new Uint8Array(32).fill(9), changes }
+  await run({ type: 'setRelay', peerId: A, relay: changed, expected: relay.credential })
   await run({ type: 'setRelay', peerId: A })
   await run({ type: 'setWebAddress' })
 }
@@ -211,6 +214,11 @@ async function folders(log: Recorder): Promise<void> {
   const mark = log.machine.state.get(keyOf(PREFIX.changedFolders, directoryId))
   const marked = mark!.record(CHANGED_FOLDER)
   await run({ type: 'inheritPolicy', directoryId, names: ['a', 'public'], marked })
+  const site = await mkdir('/site')
+  await run({ type: 'applyPolicy', place: place('/site'), policy: 'public' })
+  await log.put('/site/index', 'withdrawn')
+  await run({ type: 'remove', place: place('/site'), recursive: true, by: A })
+  await run({ type: 'inheritPolicy', directoryId: site, names: ['index'] })
 
   await run({ type: 'setUndoWindow', windowMs: 30 * DAY_MS })
   const below = await mkdir('/scratch/below')

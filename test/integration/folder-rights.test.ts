@@ -476,9 +476,8 @@ test("tokens, links, devices and S3 keys inherit their user's permissions", asyn
   await node.ok(['user', 'set', 'dan', '--read-path', '/shared'])
   expect(await outcomes()).toEqual([false, false, false, false, false])
   expect((await node.ok(['device', 'ls'])).stdout).toContain('/dan, /shared (read-only)')
-  expect((await owner.access.listTokens({})).tokens.find(({ share }) => share)).toMatchObject({
-    isBroken: true,
-  })
+  const links = async () => (await owner.access.listTokens({})).tokens.filter(({ share }) => share)
+  await expect.poll(links).toEqual([])
   const refused = await person.device.run(['sync', 'add', join(tempDir(), 'shared'), '/shared'])
   expect(refused.stderr).toContain('--download-only')
 

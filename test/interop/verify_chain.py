@@ -77,7 +77,7 @@ def check(note, has_state, previous, height, pages):
 items, previous = [json.loads(line) for line in sys.stdin], "0" * 64
 blocks = [item for item in items if "block" in item]
 pages = {sha256(page).hex(): page for page in (base64.b64decode(item["page"]) for item in items if "page" in item)}
-assert items[0]["format"] == "dps-history 6" and items[0].get("level", 1) <= 4 and items[-1]["end"]["blocks"] == len(blocks), "not complete"
+assert items[0]["format"] == "dps-history 6" and items[0].get("level", 1) <= 5 and items[-1]["end"]["blocks"] == len(blocks), "not complete"
 for height, item in enumerate(blocks, 1):
     try: previous = check(item["block"], item["hasState"], previous, height, pages)
     except Exception as error: sys.exit(print(f"{height}: {error}"))

@@ -2,14 +2,21 @@
 
 import { expect, onTestFinished, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
-import { folderPolicyWorker, pastVersions, policyAt, policyUses } from '../../src/metadata/index.js'
+import { cidOfBytes } from '../../src/content/index.js'
+import {
+  folderPolicyWorker,
+  isPublic,
+  pastVersions,
+  policyAt,
+  policyUses,
+} from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { SoloMetadata } from '../support/namespace.js'
-import { checkLedger, place, putText } from './namespace-support.js'
+import { eventually } from '../support/temp.js'
+import { ATTRIBUTES, checkLedger, fileId, place, putText } from './namespace-support.js'
 
 /** A leader that gives files the policies of their folders. */
-async function leader() {
-  const metadata = new SoloMetadata()
+async function leader(metadata = new SoloMetadata()) {
   const { state } = metadata
   const leading = { status: () => ({ leading: true }), onChange: () => () => {} }
   const worker = folderPolicyWorker({
@@ -100,4 +107,34 @@ test('folder policies: a policy is in use until no file or folder has it', async
   await metadata.execute({ type: 'remove', place: place('/a/1'), recursive: false, by: 'me' })
   await apply('/a', 'default')
   expect(state.refusal({ type: 'removePolicy', name: 'photos' })).toBe('OK')
+})
+
+test('folder policies: a new leader ends the public access to a folder that is in the trash', async () => {
+  const metadata = new SoloMetadata()
+  const { state } = metadata
+  const texts = ['/site/a', '/site/in/b', '/site/strict/own', '/site/shared']
+  for (const path of ['/site', '/other']) {
+    state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: false })
+    state.run({ type: 'applyPolicy', place: place(path), policy: 'public' })
+  }
+  for (const path of texts) putText(state, path, path)
+  putText(state, '/other/copy', '/site/shared')
+  state.run({ type: 'applyPolicy', place: place('/site/strict'), policy: '5-copies' })
+  state.run({ type: 'applyPolicy', place: place('/site/strict/own'), policy: 'public' })
+  state.run({ type: 'remove', place: place('/site'), recursive: true, by: 'me' })
+  const exposed = () => texts.filter((text) => isPublic(state, cidOfBytes(fileId(text))))
+  expect(exposed()).toEqual(texts)
+
+  const { shown } = await leader(metadata)
+  await eventually('the trash is private', () => exposed().length <= 1)
+  await shown()
+  // The same content is still public at another path.
+  expect(exposed()).toEqual(['/site/shared'])
+  const past: number[] = []
+  for await (const page of pastVersions(state)) past.push(...page.map(({ number }) => number))
+  await metadata.execute({ type: 'restore', items: [{ past: past.at(-1)! }], by: 'me' })
+  expect(await shown('/site', '/site/in/b', '/site/strict/own')).toEqual([
+    ...['default', 'default', '5-copies from /site/strict'],
+  ])
+  expect(exposed()).toEqual([])
 })

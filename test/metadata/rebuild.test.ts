@@ -58,7 +58,7 @@ async function rowsOf(view: View): Promise<Map<string, string>> {
 test('a rebuilt state has the same folders, files, segments, expiry times, policies, people and blocks', async () => {
   const node = await new LocalNodes({ signerOf }).start(signer)
   const { metadata, peerId } = node
-  const twice = { needed: 1, shards: 2, announce: true }
+  const twice = { needed: 1, shards: 2, announce: false }
   await metadata.execute({ type: 'setPolicy', name: 'twice', policy: twice })
   const password = {
     salt: new Uint8Array(16),
@@ -148,5 +148,39 @@ test('a rebuilt state has the same folders, files, segments, expiry times, polic
     clusterId,
     formerIds: [readCluster(before)!.clusterId],
   })
+  await rebuilt.close()
+})
+
+test('a rebuilt state has no public files, and they keep their redundancy', async () => {
+  const node = await new LocalNodes({ signerOf }).start(signer)
+  const { metadata, peerId } = node
+  const policy = { needed: 1, shards: 5, announce: true }
+  await metadata.execute({ type: 'setPolicy', name: 'open', policy })
+  const opening = { type: 'openTransaction', holder: peerId, ttlMs: 1e6 } as const
+  const { transactionId } = await metadata.execute(opening)
+  const items = ['public', 'open'].map((name) => ({
+    place: place(`/${name}`),
+    content: { kind: 'file', fileId: fileId(name), sizeBytes: 7, policy: name } as const,
+    attributes: ATTRIBUTES,
+  }))
+  await metadata.execute({ type: 'put', transactionId, items, closes: true })
+  const history = new History(node)
+  await history.seal()
+  const file = join(tempDir(), 'history')
+  let text = ''
+  for await (const lines of history.export()) text += lines.join('')
+  writeFileSync(file, text)
+
+  const exported = await ExportedHistory.open(file)
+  const to = tempDir()
+  const init = { to, peerId, name: '', zone: '', mode: 'hybrid' }
+  const parts = { clock: systemClock, timers: systemTimers, log: silentLog }
+  const { boot } = await buildFromHistory(exported, lastSealed(exported), init, parts)
+  exported.close()
+  const rebuilt = await openWithFullLog({ log: to, state: to, boot }, parts)
+  expect(['public', 'open'].map((name) => contentOf(rebuilt, fileId(name))?.policies)).toEqual([
+    [{ policy: 'default', references: 1 }],
+    [{ policy: '5-copies', references: 1 }],
+  ])
   await rebuilt.close()
 })

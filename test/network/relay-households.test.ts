@@ -3,12 +3,14 @@
 import { join } from 'node:path'
 import type { Stream } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { encodeRelayCode } from '../../src/metadata/index.js'
 import { advertisedAddrs } from '../../src/network/host/own-addresses.js'
 import { referralAddrs } from '../../src/network/host/peers.js'
-import { Dialer, HouseholdStore, type RelayGrant } from '../../src/network/index.js'
+import { Dialer, GrantFile, HouseholdStore, type RelayGrant } from '../../src/network/index.js'
 import { watchTraffic } from '../../src/network/workarounds/connection-traffic.js'
 import { MIB } from '../support/data.js'
+import { type LocalPeer, startPeer } from '../support/nodes.js'
 import { cleanUp, eventually } from '../support/temp.js'
 import { startHost, type TestHost } from './host-support.js'
 
@@ -79,6 +81,76 @@ test('a code is bound to its first credential, and needs its secret', async () =
   await expect(host.relays.check(expired)).rejects.toThrow('has expired')
   await host.relays.check(unused)
   await host.relays.check(unused)
+})
+
+test('a changed credential locks out the machines that have the former one', async () => {
+  const relay = await startHost()
+  const { code } = await invite(relay)
+  const [first, second] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)]
+  const [{ host: removed }, { host: staying }] = [await startHost(), await startHost()]
+  await removed.relays.use([{ ...code, credential: first }])
+  await removed.relays.settled()
+  expect(removed.relays.statusOf(code).isConnected).toBe(true)
+  await staying.relays.use([{ ...code, credential: second, changes: { former: [first] } }])
+  await eventually('it is refused', () => removed.relays.addrs().length === 0)
+
+  // It can't change the credential back.
+  const own = { credential: new Uint8Array(32).fill(3), changes: { former: [first] } }
+  await removed.relays.use([{ ...code, ...own }])
+  await removed.relays.settled()
+  expect([removed, staying].map(({ relays }) => relays.statusOf(code).isConnected)).toEqual([
+    ...[false, true],
+  ])
+})
+
+test('a relay that ignores a changed credential keeps working, and is reported', async () => {
+  const relay = await startHost()
+  const { code } = await invite(relay)
+  const { authenticate } = HouseholdStore.prototype
+  const old = vi.spyOn(HouseholdStore.prototype, 'authenticate')
+  cleanUp(() => old.mockRestore())
+  old.mockImplementation(function (this: HouseholdStore, request) {
+    return authenticate.call(this, { ...request, changes: undefined })
+  })
+  const [first, second] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)]
+  const { host } = await startHost()
+  for (const grant of [
+    { credential: first },
+    { credential: second, changes: { former: [first] } },
+  ]) {
+    await host.relays.use([{ ...code, ...grant }])
+    await host.relays.settled()
+    expect(host.relays.statusOf(code).isConnected).toBe(true)
+  }
+  expect(host.relays.facts()).toMatchObject([{ code: 'relay-outdated' }])
+})
+
+test('the removal of a member locks it out, and a member behind a router stays reachable', async () => {
+  const relay = await startHost()
+  const { code } = await invite(relay)
+  const hidden = { 'network.listen': [] }
+  const [server, spare] = [await startPeer('server', hidden), await startPeer('spare', hidden)]
+  await server.client.cluster.addRelay({ code: encodeRelayCode(code) })
+  const third = await startPeer('third')
+  for (const { client } of [spare, third])
+    await client.cluster.join({ token: (await server.client.cluster.invite({})).token })
+  const grantsOf = ({ dataDir }: LocalPeer) => new GrantFile(join(dataDir, 'relay'), 'drive').read()
+  await eventually('it has the secret', async () => (await grantsOf(third)).length > 0)
+  const stolen = await grantsOf(third)
+  await third.node.stop()
+  await server.client.cluster.remove({ peer: 'third', lost: true, force: true })
+
+  await eventually('the others use a new secret', async () => {
+    for (const peer of [server, spare]) {
+      const [[grant], { relays }] = [await grantsOf(peer), await peer.client.node.status({})]
+      if (!grant?.changes || !relays[0]?.isConnected) return false
+    }
+    return true
+  })
+  const { host } = await startHost()
+  await host.relays.use(stolen)
+  await host.relays.settled()
+  expect(host.relays.statusOf(code).problem).toContain('already been used')
 })
 
 test('a revocation ends the open connections of that household only', async () => {

@@ -262,12 +262,10 @@ export const remove: CliCommand = async (context, [given], options) => {
   const { signal } = context
   const failures: unknown[] = []
   let last: { path: string; keptUntilMs: number; historyUntilMs: number } | undefined
-  let mayStayPublic = false
   for (const path of paths) {
     try {
       const answer = await client.namespace.removePath({ path, ...how }, { signal })
       last = { ...answer, path }
-      mayStayPublic ||= answer.mayStayPublic
     } catch (error) {
       if (signal.aborted || paths.length === 1) throw error
       failures.push(error)
@@ -288,12 +286,6 @@ export const remove: CliCommand = async (context, [given], options) => {
       const latest = localDay(last.historyUntilMs)
       context.note(
         `version history may keep using its space until ${latest}; see: dps-node history retention show`,
-      )
-    }
-    // Removing a folder doesn't visit the files in it, so their policies are not changed.
-    if (mayStayPublic) {
-      context.note(
-        'public files in a removed folder stay public while the folder is in the trash; to delete everything in the trash now, run: dps-node trash empty',
       )
     }
   }

@@ -146,7 +146,7 @@ function publicPathLines({ publicPaths }: StatusResponse): string[] {
   return [
     ...paths.map((path) => `${shown(path)}: its policy lets anyone read it`),
     ...(hasMore ? [`only the first ${paths.length} paths are listed`] : []),
-    ...(hasRemoved ? ['public files in removed folders, until they are permanently deleted'] : []),
+    ...(hasRemoved ? ['files in removed folders, until all machines are updated'] : []),
   ]
 }
 

@@ -33,7 +33,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
   ],
   find: ['Exits with 0 even if nothing matches.'],
   rm: [
-    'Removed files go to the trash, unless it is turned off. Files in a removed folder with the public policy stay public until you run "trash empty" or the folder expires from the trash.',
+    'Removed files go to the trash, unless it is turned off. Removing a file or folder ends its public policy, and a restore does not bring that back.',
     'With --if-version, a change anywhere inside a folder counts as a change to the folder.',
   ],
   undo: [

@@ -46,7 +46,6 @@ import {
   fileWithId,
   filterEntries,
   type History,
-  hasPublicFiles,
   historyUntilMs,
   isBucketName,
   isForS3Only,
@@ -477,9 +476,8 @@ export class Namespace {
    * be a directory.
    *
    * @returns the change number; `keptUntilMs`, the time until which the removal can be undone (0 if
-   *   it can't be); `historyUntilMs`, the time until which the history may retain the data (0 if it
-   *   doesn't); and `mayStayPublic`, which is true if the directory contained public files or was
-   *   too large to check
+   *   it can't be); and `historyUntilMs`, the time until which the history may retain the data (0 if
+   *   it doesn't)
    * @throws FAILED_PRECONDITION for a directory that has a quota, or for a non-empty directory
    *   without `recursive`
    */
@@ -488,21 +486,14 @@ export class Namespace {
     options: { recursive?: boolean } & Pick<CommandOf<'remove'>, 'temporary'> &
       ExpectedVersion = {},
     call: CallOptions = {},
-  ): Promise<{
-    change: number
-    keptUntilMs: number
-    historyUntilMs: number
-    mayStayPublic: boolean
-  }> {
+  ): Promise<{ change: number; keptUntilMs: number; historyUntilMs: number }> {
     const { metadata, peerId: by } = this.#components
     const { recursive = false, version: expected, temporary } = options
     if (path.endsWith('/')) await this.#mustBeDirectory(path, call)
-    let mayStayPublic = false
     if (recursive) {
       const view = await this.#read(call)
       const { directoryId } = statEntry(view, placeOf(path))
       const isLarge = await isLargeFolder(view, directoryId, abortOf(call.signal))
-      mayStayPublic = isLarge || (await hasPublicFiles(view, directoryId, abortOf(call.signal)))
       if (isLarge) await this.#components.history.sealBefore(call)
     }
     const command = { type: 'remove' as const, place: placeOf(path), recursive, temporary, by }
@@ -515,7 +506,6 @@ export class Namespace {
     const keptUntilMs = version === undefined ? 0 : undoWindows(view).keptUntilMs(version)
     return {
       change,
-      mayStayPublic,
       keptUntilMs: keptUntilMs > (version?.endedAtMs ?? 0) ? keptUntilMs : 0,
       historyUntilMs: version === undefined ? 0 : historyUntilMs(view, version),
     }

@@ -75,6 +75,7 @@ import {
   undoWindows,
   type View,
   versioningOf,
+  withdrawRemoved,
 } from '../../metadata/index.js'
 import type { FilesService } from '../../publishing/index.js'
 import type { CallOptions, ContentOpenOptions } from '../../read/index.js'
@@ -259,6 +260,7 @@ export class PastVersions {
       const copy = await this.#restoreCopy(view, version, pathOfNames(names), expected, call)
       return { ...copy, ...(detour && { detour }) }
     }
+    if (version.entry.kind === 'directory') await withdrawRemoved(metadata, call)
     const items = [{ past: version.number, expected, place: pinnedPlace(view, names) }]
     const change = onlyChange(await metadata.execute({ type: 'restore', items, by }, call))
     const restored = { version: change.version, replaced: change.replaced }
@@ -453,6 +455,7 @@ export class PastVersions {
         }
         hasFolders ||= past.entry.kind === 'directory'
       }
+      if (hasFolders) await withdrawRemoved(metadata, call)
       const restore = { type: 'restore' as const, items: sent.map(({ item }) => item), by }
       const changes = sent.length === 0 ? [] : (await metadata.execute(restore, call)).items
       for (const [at, { step, detour }] of sent.entries())

@@ -28,6 +28,7 @@ import {
   suspendedGrants,
   type User,
 } from '../users/index.js'
+import { revokeLostLinks } from '../workers/index.js'
 
 export interface AccessDirectoryComponents {
   metadata: Metadata
@@ -155,11 +156,16 @@ export class AccessDirectory {
    * Executes a command that changes users, tokens or logins. Fails with the same errors as
    * {@link MetadataClient.execute}.
    */
-  change<C extends CommandOf<(typeof ACCESS_COMMANDS | typeof LOGIN_COMMANDS)[number]['type']>>(
-    command: C,
-    options?: ExecuteOptions,
-  ): Promise<ResultOf<C['type']>> {
-    return this.#components.metadata.execute(command, options)
+  async change<
+    C extends CommandOf<(typeof ACCESS_COMMANDS | typeof LOGIN_COMMANDS)[number]['type']>,
+  >(command: C, options?: ExecuteOptions): Promise<ResultOf<C['type']>> {
+    const { metadata } = this.#components
+    if (command.type === 'setUser') {
+      // The leader may not have revoked them yet, and this change could make them work again.
+      const abort = { signal: options?.signal }
+      await revokeLostLinks(metadata, await metadata.read(abort), abort)
+    }
+    return await metadata.execute(command, options)
   }
 
   /**

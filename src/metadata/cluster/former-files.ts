@@ -51,7 +51,8 @@ export async function importFormerFiles(
       await membership.importDone(from)
       return 0
     }
-    const { files } = await importNamespace(kept, metadata, under, peerId, options)
+    const how = { ...options, keepsPublic: true }
+    const { files } = await importNamespace(kept, metadata, under, peerId, how)
     await importPins(kept, metadata, peerId, options)
     await markReviewed({ path: from })
     await membership.importDone(from)

@@ -3,7 +3,8 @@
  *
  * The new state contains the paths, S3 object versions, policies and users of the last sealed
  * state, with the same file ids and versions. The history contains no passwords, so users need new
- * ones. Nor does it record where file contents are stored, so they start without holders, and each
+ * ones. Public files become private, because their public access may have ended since that state.
+ * The history doesn't record where file contents are stored, so they start without holders, and each
  * node then claims the contents that it has on disk (`claimContents`). The next block continues the
  * chain from the last block of the history.
  */
@@ -24,10 +25,12 @@ import {
 import {
   type FileId,
   isNamed,
+  isPastPolicy,
   isPublicPolicy,
   joinedPages,
   LedgerTransaction,
   pastPolicy,
+  privateCounterpart,
   refer,
   referCopy,
   SEGMENTS,
@@ -47,6 +50,7 @@ import {
   withFormer,
 } from '../members/index.js'
 import {
+  DEFAULT_POLICY,
   DETACHED,
   DIRECTORIES,
   detachedKey,
@@ -55,6 +59,7 @@ import {
   entryNameOf,
   expiryKey,
   isKeptVersion,
+  type NamespaceEntry,
   numberOfKey,
   PAST_VERSIONS,
   type PastVersion,
@@ -64,7 +69,6 @@ import {
   pastVersionKey,
   pathAt,
   positionKey,
-  publicFileKey,
   readDirectory,
   readTotals,
   TOTALS,
@@ -76,6 +80,7 @@ import { HISTORY_KEY_KEY, SEAL_KEY, SEALS, SECRET_BYTES } from '../seals/index.j
 import {
   bytesOfKey,
   encodeMark,
+  type Getter,
   keyAfter,
   keyOf,
   LevelStateStore,
@@ -268,7 +273,9 @@ async function copyRows(
       }
       tx.put(key, value)
       if (key.startsWith(PREFIX.entries)) {
-        const entry = ENTRIES.decode(value)
+        const sealed = ENTRIES.decode(value)
+        const entry = asPrivate(tx, sealed)
+        if (entry !== sealed) tx.putRecord(key, entry, ENTRIES)
         const { expiresAtMs } = entry
         if (expiresAtMs !== undefined) {
           tx.put(expiryKey(expiresAtMs, entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
@@ -278,11 +285,6 @@ async function copyRows(
           tx.putRecord(positionKey(entry.id), position, POSITIONS)
         }
         if (entry.kind === 'file') addFile(entry)
-        // Mark the file as public even if it inherited the policy, because the history doesn't
-        // include folder policies.
-        if (entry.kind === 'file' && isPublicPolicy(tx, entry.policy)) {
-          tx.put(publicFileKey(entryDirectoryOf(bytes), entryNameOf(bytes)), NOTHING)
-        }
         // All directories have been copied by the time the first entry is.
         usage.entryChanged(entryDirectoryOf(bytes), undefined, entry)
         if (entry.kind === 'directory') {
@@ -308,6 +310,15 @@ async function copyRows(
     tx.putRecord(TOTALS_KEY, { ...totals, contents, sizeBytes }, TOTALS)
     if (users > 0) tx.put(ACCESS_TOTALS_KEY, ACCESS_TOTALS.encode({ users, tokens: 0, shares: 0 }))
   })
+}
+
+/** Returns an entry without a public policy, and without the one of a withdrawn file. */
+function asPrivate(state: Getter, entry: NamespaceEntry): NamespaceEntry {
+  if (entry.kind !== 'file') return entry
+  const { isInherited: _, ...file } = entry
+  if (isPastPolicy(file.policy)) return { ...file, policy: DEFAULT_POLICY }
+  if (!isPublicPolicy(state, file.policy)) return entry
+  return { ...file, policy: privateCounterpart(state, file.policy) }
 }
 
 async function copyBlocks(state: StateBuilder, notes: readonly string[]): Promise<void> {

@@ -119,6 +119,7 @@ export {
   policiesOf,
   policyNamed,
   policyUses,
+  privateCounterpart,
   storedPolicies,
   unknownPolicy,
 } from './policies.js'

@@ -83,6 +83,18 @@ export function isPublicPolicy(state: Getter, name: string): boolean {
   return (builtInPolicy(name) ?? policyNamed(state, name))?.announce === true
 }
 
+/**
+ * Returns the policy that replaces a public one when public access ends. That is `default`, unless
+ * the files would lose redundancy with it.
+ */
+export function privateCounterpart(state: Getter, name: string): string {
+  const policyOf = policiesOf(state)
+  const { needed, shards } = policyOf(name)
+  if (shards - needed <= failuresToleratedByPolicy(policyOf('default'))) return 'default'
+  const described = needed === 1 ? `${shards}-copies` : `${needed}+${shards - needed}`
+  return describedPolicy(described) ? described : 'default'
+}
+
 /** Creates the NOT_FOUND error for a policy that doesn't exist. */
 export function unknownPolicy(name: string): DpsError {
   return stateError('unknownPolicy', name)

@@ -5,7 +5,9 @@ import type { StateClient } from '../client/index.js'
 import {
   DEFAULT_COPIES,
   isPlacedOn,
+  isPublicPolicy,
   policyNamed,
+  privateCounterpart,
   type Segment,
   segmentsOf,
   storedAs,
@@ -25,6 +27,7 @@ import {
   ROOT_DIRECTORY,
   statEntry,
   walkEntries,
+  withoutPublicMark,
 } from '../namespace/index.js'
 import { refusal, type View } from '../state-machine/index.js'
 import { FolderReaders } from './readers.js'
@@ -44,6 +47,11 @@ export interface ImportOptions extends AbortOptions {
    * Called for each entry that can't be copied. If omitted, the first failure aborts the import.
    */
   onFailure?: ((item: PutItem, message: string) => void) | undefined
+  /**
+   * Keeps public files public. Set it only if `from` is a current state, because their public access
+   * may have ended since an earlier one.
+   */
+  keepsPublic?: boolean | undefined
 }
 
 /** Checks whether the namespace has any entries. */
@@ -131,7 +139,7 @@ export async function importNamespace(
   into: ImportTarget,
   under: string,
   holder: string,
-  { isStored, onFailure, ...options }: ImportOptions = {},
+  { isStored, onFailure, keepsPublic, ...options }: ImportOptions = {},
 ): Promise<{ files: number }> {
   const names = namesOfPath(under)
   const { transactionId } = await into.execute(
@@ -144,7 +152,7 @@ export async function importNamespace(
     expiredOnly: false,
   }
   try {
-    const init = { names, transactionId, holder, isStored, onFailure }
+    const init = { names, transactionId, holder, isStored, onFailure, keepsPublic }
     return await copy(from, into, init, options)
   } finally {
     // If closing fails, the transaction eventually expires.
@@ -152,7 +160,7 @@ export async function importNamespace(
   }
 }
 
-interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure'> {
+interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure' | 'keepsPublic'> {
   holder: string
   /** The path of the target directory. */
   names: readonly string[]
@@ -162,10 +170,17 @@ interface CopyInit extends Pick<ImportOptions, 'isStored' | 'onFailure'> {
 async function copy(
   from: View,
   into: ImportTarget,
-  { names, transactionId, holder, isStored, onFailure }: CopyInit,
+  { names, transactionId, holder, isStored, onFailure, keepsPublic }: CopyInit,
   options: AbortOptions,
 ): Promise<{ files: number }> {
   const root = statEntry(from, { directoryId: ROOT_DIRECTORY, names: [] })
+  const target = await into.read(options)
+  const policyOf = ({ policy }: EntryInfo): string => {
+    if (!policy) return DEFAULT_POLICY
+    if (isPublicPolicy(from, policy)) return keepsPublic ? policy : privateCounterpart(from, policy)
+    // A private policy may have the name of one that is public in the target.
+    return isPublicPolicy(target, policy) ? privateCounterpart(from, policy) : policy
+  }
   let files = 0
   /**
    * The directories that this import created. Adding entries changes their timestamps, so their
@@ -221,7 +236,7 @@ async function copy(
       // Skip unfinished uploads, because no client could resume them.
       if (path[0] === UPLOADS_FOLDER) continue
       const place = { directoryId: ROOT_DIRECTORY, names: importedNames(names, path) }
-      const item = itemOf(info, place)
+      const item = itemOf(info, place, policyOf(info))
       if (info.kind === 'file') files++
       const { content } = item
       if (content.kind !== 'file' || isStored?.(content.fileId)) {
@@ -246,18 +261,18 @@ async function copy(
   return { files }
 }
 
-function itemOf(info: EntryInfo, place: Place): PutItem {
+function itemOf(info: EntryInfo, place: Place, policy: string): PutItem {
   const { attributes, kind } = info
   const common = { place, attributes, ...(kind !== 'directory' && { expected: 0 }) }
-  return { ...common, content: putContentOf(info) }
+  return { ...common, content: putContentOf(info, policy) }
 }
 
-function putContentOf(info: EntryInfo): PutContent {
+function putContentOf(info: EntryInfo, policy: string): PutContent {
   const { kind, fileId, sizeBytes, target = '', details, sha256 } = info
   if (kind === 'directory') return { kind }
   if (kind === 'symlink' || fileId === undefined) return { kind: 'symlink', target }
-  const file = { kind, fileId, sizeBytes, policy: info.policy || DEFAULT_POLICY }
-  return { ...file, ...(details && { details }), ...(sha256 && { sha256 }) }
+  const file = { kind, fileId, sizeBytes, policy, ...(sha256 && { sha256 }) }
+  return { ...file, ...(details && { details: withoutPublicMark(details) }) }
 }
 
 async function isThere(into: ImportTarget, item: PutItem, options: AbortOptions): Promise<boolean> {

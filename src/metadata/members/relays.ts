@@ -24,12 +24,21 @@ export const setRelay = defineCommand({
   type: 'setRelay',
   tag: 251,
   request: wire.SetRelay,
-  audit: ({ peerId, relay }) => ({
+  version: 2,
+  leastVersion: ({ relay, expected }) => (relay?.changes || expected ? 2 : 1),
+  audit: ({ peerId, relay, expected }) => ({
+    ...(expected && { action: 'changeRelaySecret' }),
     subject: relay ? `${peerId} at ${relay.addr}` : `${peerId} off`,
   }),
-  apply: ({ view }, { peerId, relay }) => {
-    const others = readRelays(view).filter((each) => each.peerId !== peerId)
-    const relays = relay ? [...others, { ...relay, peerId }] : others
+  apply: ({ view }, { peerId, relay, expected }) => {
+    const before = readRelays(view)
+    const others = before.filter((each) => each.peerId !== peerId)
+    const added = relay ? [{ ...relay, peerId }] : []
+    const isExpected = (each: RelayRecord) =>
+      each.peerId === peerId && Buffer.compare(each.credential, expected!) === 0
+    const relays = expected
+      ? before.flatMap((each) => (isExpected(each) ? added : [each]))
+      : [...others, ...added]
     if (relays.length > RELAYS_MAX)
       throw new DpsError('RESOURCE_EXHAUSTED', `a drive can have at most ${RELAYS_MAX} relays`)
     // The address goes with the last relay, so that adding one later doesn't expose links unasked.

@@ -56,3 +56,25 @@ export function decodeLock(
     return { lockMode: '', retainUntilMs: 0, retainDays: 0, legalHold: false }
   }
 }
+
+/** Returns the marker of an object's `public-read` ACL, or '' if it has none or is malformed. */
+export function publicMarkOf(details: Uint8Array): string {
+  try {
+    return ObjectDetails.decode(details).publicMark
+  } catch {
+    return ''
+  }
+}
+
+/**
+ * Returns an object's details without its `public-read` ACL. The field is cut out of the bytes,
+ * because encoding them again would drop different unknown fields on members of different versions.
+ */
+export function withoutPublicMark(details: Uint8Array): Uint8Array {
+  const publicMark = publicMarkOf(details)
+  if (publicMark === '') return details
+  const field = ObjectDetails.encode({ ...ObjectDetails.decode(new Uint8Array(0)), publicMark })
+  const at = Buffer.from(details).lastIndexOf(field)
+  if (at < 0) return details
+  return new Uint8Array([...details.subarray(0, at), ...details.subarray(at + field.length)])
+}

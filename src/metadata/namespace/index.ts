@@ -43,7 +43,15 @@ export {
   lastIrreversible,
   NOTES,
 } from './change-notes.js'
-export { DIRECTORIES, ENTRIES, PAST_VERSIONS, POSITIONS, TOTALS, TRANSACTIONS } from './codec.js'
+export {
+  DIRECTORIES,
+  ENTRIES,
+  PAST_VERSIONS,
+  POSITIONS,
+  TOTALS,
+  TRANSACTIONS,
+  withoutPublicMark,
+} from './codec.js'
 export { sourceIdAt } from './commands/bring-back.js'
 export { keepDirectory } from './commands/implicit-directories.js'
 export { onlyChange, putItemBytesMax } from './commands/items.js'
@@ -87,7 +95,6 @@ export {
   pastNameKey,
   pastVersionKey,
   positionKey,
-  publicFileKey,
   readExpiryKey,
   TOTALS_KEY,
   transactionKey,

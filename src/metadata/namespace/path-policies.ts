@@ -19,7 +19,7 @@ import {
 import { keyAfter, type View } from '../state-machine/index.js'
 import { DEFAULT_POLICY, folderPolicies, folderPolicy, SAME_POLICY } from './folder-policies.js'
 import { entryDirectoryOf, entryNameOf, PUBLIC_FILES, publicFilesIn } from './keys.js'
-import { type EntryInfo, listEntries, pathAt, statEntry } from './reads.js'
+import { type EntryInfo, pathAt, statEntry } from './reads.js'
 import { isShown, leadsToScope, type ScopeOptions } from './scope.js'
 import type { DirectoryId } from './types.js'
 
@@ -32,8 +32,8 @@ export interface PublicPaths {
   paths: string[]
   hasMore: boolean
   /**
-   * True if a removed folder may contain public files. Such files stay public while they are in the
-   * trash.
+   * True if a removed folder may contain files whose public access has not ended yet. That lasts for
+   * as long as a member is below feature level 5.
    */
   hasRemoved: boolean
 }
@@ -120,24 +120,6 @@ export function isPublic(view: View, cid: CID): boolean {
   return policies.length > 0 && policies.every(isOpen)
 }
 
-/** Checks whether any file below a folder has a public policy. This may scan the entire subtree. */
-export async function hasPublicFiles(
-  view: View,
-  folder: DirectoryId | undefined,
-  options: AbortOptions,
-): Promise<boolean> {
-  const folders = [folder]
-  for (let id = folders.pop(); id !== undefined; id = folders.pop()) {
-    for await (const page of listEntries(view, id, options)) {
-      for (const entry of page) {
-        if (entry.directoryId !== undefined) folders.push(entry.directoryId)
-        else if (isPublicPolicy(view, entry.policy ?? '')) return true
-      }
-    }
-  }
-  return false
-}
-
 /**
  * Returns the folders and files that have been assigned a public policy. With a scope, only paths
  * inside the scope and their ancestors are included.
@@ -157,6 +139,33 @@ export async function publicPaths(
     }
   }
   return found
+}
+
+/**
+ * Yields the removed folders that have a public policy, and pages of the files in removed folders
+ * that are public by themselves.
+ */
+export async function* removedPublicEntries(
+  view: View,
+  options: AbortOptions,
+): AsyncGenerator<{ directoryId: DirectoryId; names: string[] }> {
+  const isRemoved = (directoryId: DirectoryId) =>
+    pathAt(view, { directoryId, names: [] }) === undefined
+  for (const [directoryId, policy] of folderPolicies(view)) {
+    if (isPublicPolicy(view, policy) && isRemoved(directoryId)) yield { directoryId, names: [] }
+  }
+  for (let gte: Uint8Array | undefined = PUBLIC_FILES.gte; gte !== undefined; ) {
+    const keys: Uint8Array[] = []
+    for await (const rows of view.range({ gte, lt: PUBLIC_FILES.lt, limit: PAGE_ROWS }, options)) {
+      keys.push(...rows.map(([key]) => key))
+    }
+    gte = undefined
+    for (const directoryId of new Set(keys.map(entryDirectoryOf))) {
+      const own = keys.filter((key) => entryDirectoryOf(key) === directoryId)
+      gte = isRemoved(directoryId) ? keyAfter(own.at(-1)!) : publicFilesIn(directoryId).lt
+      if (isRemoved(directoryId)) yield { directoryId, names: own.map(entryNameOf) }
+    }
+  }
 }
 
 /**

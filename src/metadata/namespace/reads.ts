@@ -25,7 +25,7 @@ import type {
   Place,
   TransactionRecord,
 } from '../../wire/state/types.js'
-import type { FileId } from '../contents/index.js'
+import { type FileId, isPastPolicy } from '../contents/index.js'
 import {
   type Getter,
   type KeyText,
@@ -34,7 +34,7 @@ import {
   type View,
 } from '../state-machine/index.js'
 import { CHANGED_FOLDER, ENTRIES, FOLDER_POLICIES, TRANSACTIONS } from './codec.js'
-import { folderPolicy, inheritsPolicy } from './folder-policies.js'
+import { DEFAULT_POLICY, folderPolicy, inheritsPolicy } from './folder-policies.js'
 import {
   ALL_ENTRIES,
   CHANGED_FOLDERS_RANGE,
@@ -247,8 +247,10 @@ export function infoOf(state: Getter, name: string, entry: NamespaceEntry): Entr
       ...(expiresAtMs !== undefined && { expiresAtMs }),
     }
   }
-  if (entry.kind === 'file') return { name, ...entry }
-  return { name, sizeBytes: 0, ...entry }
+  if (entry.kind !== 'file') return { name, sizeBytes: 0, ...entry }
+  // A file that was withdrawn in the trash has no policy until the leader has visited it again.
+  if (isPastPolicy(entry.policy)) return { name, ...entry, policy: DEFAULT_POLICY }
+  return { name, ...entry }
 }
 
 /**

@@ -58,7 +58,7 @@ export const RELEASES: Release[] = [
   {
     name: '0.6.0',
     commands: [],
-    versions: { 142: 3, 160: 4 },
+    versions: { 59: 3, 64: 2, 122: 2, 142: 3, 160: 4, 166: 3, 251: 2 },
   },
 ]
 

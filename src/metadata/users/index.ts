@@ -29,6 +29,7 @@ export {
   LOGINS_MAX,
   readLogins,
 } from './logins.js'
+export { listLostLinks } from './lost-links.js'
 export { pathsWithPast } from './past-reach.js'
 export * from './questions.js'
 export {

@@ -23,12 +23,16 @@ export interface AttachRequest {
   secret: Uint8Array
   /** Empty if the code is only to be checked. */
   credential: Uint8Array
+  /** The credentials that this one has replaced, starting with the first. */
+  changes?: { former: readonly Uint8Array[] } | undefined
 }
 
 /** Encodes the request of a household's machine. */
-export function encodeAttach({ householdId, secret, credential }: AttachRequest): Uint8Array {
+export function encodeAttach(request: AttachRequest): Uint8Array {
+  const { householdId, secret, credential, changes } = request
+  const formerCredentials = (changes?.former ?? []).map(wireBytes)
   const secrets = { secret: wireBytes(secret), credential: wireBytes(credential) }
-  return wire.AttachRequest.encode({ householdId, ...secrets })
+  return wire.AttachRequest.encode({ householdId, ...secrets, formerCredentials })
 }
 
 /**
@@ -37,7 +41,10 @@ export function encodeAttach({ householdId, secret, credential }: AttachRequest)
  * @throws INVALID_ARGUMENT if it is malformed
  */
 export function decodeAttach(bytes: Uint8Array): AttachRequest {
-  return decodeMessage('request to a relay', () => wire.AttachRequest.decode(bytes))
+  const { formerCredentials: former, ...request } = decodeMessage('request to a relay', () =>
+    wire.AttachRequest.decode(bytes),
+  )
+  return { ...request, changes: { former } }
 }
 
 /** Encodes a relay's response. */

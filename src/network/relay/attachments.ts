@@ -50,6 +50,8 @@ export interface AttachmentsComponents {
   onChange(): void
   /** Called when a relay has accepted a new connection. */
   onAttached(): void
+  /** Presents a grant to the relay that this machine is itself. */
+  presentLocally(grant: RelayGrant): Promise<unknown> | undefined
   log: Log
 }
 
@@ -74,6 +76,8 @@ interface Attachment {
   worker: PacedWorker
   connection?: Connection | undefined
   error?: DpsError | undefined
+  /** Whether the relay is too old to accept a changed credential, and was given the first one. */
+  usesFirstCredential?: boolean
 }
 
 /** Attaches this machine to each of the given relays, and retries for as long as one fails. */
@@ -106,6 +110,9 @@ export class RelayAttachments {
       await attachment.worker.stop()
       attachment.connection?.abort(new DpsError('CANCELLED', 'the relay is no longer used'))
     }
+    // The drive may have no other machine that would tell this relay of a changed credential.
+    const own = grants.find(({ peerId, changes }) => changes && peerId === this.#parts.peerId)
+    if (own !== undefined) await this.#parts.presentLocally(own)
   }
 
   /** Resolves once the running attempts to attach have succeeded or failed. */
@@ -151,11 +158,14 @@ export class RelayAttachments {
     return { name: relayName(relay), peerId, isConnected, problem: error?.message ?? '' }
   }
 
-  /** Reports the relays at which this machine can't be reached. */
+  /** Reports the relays at which this machine can't be reached, or a removed one still can. */
   facts(): Fact[] {
-    return [...this.#attachments.values()].flatMap(({ grant, error: cause }) =>
-      cause ? [{ code: 'relay-unreachable' as const, subject: relayName(grant), cause }] : [],
-    )
+    return [...this.#attachments.values()].flatMap((attachment): Fact[] => {
+      const { grant, error: cause, usesFirstCredential } = attachment
+      const subject = relayName(grant)
+      if (cause) return [{ code: 'relay-unreachable', subject, cause }]
+      return usesFirstCredential ? [{ code: 'relay-outdated', subject }] : []
+    })
   }
 
   /**
@@ -200,10 +210,7 @@ export class RelayAttachments {
     const { grant, worker, error: before } = attachment
     const { log, onChange, onAttached } = this.#parts
     try {
-      // A circuit can arrive before the verdict does.
-      const connection = await this.#ask(grant, { signal }, (open) => {
-        attachment.connection = open
-      })
+      const connection = await this.#present(attachment, signal)
       attachment.error = undefined
       const reattach = () => worker.wakeWithin(RETRY.retryMinMs)
       connection.addEventListener('close', reattach)
@@ -217,6 +224,26 @@ export class RelayAttachments {
       throw thrown
     } finally {
       if (attachment.error?.code !== before?.code) onChange()
+    }
+  }
+
+  /** Presents the current credential, and then the first one if the relay refuses that. */
+  async #present(attachment: Attachment, signal: AbortSignal): Promise<Connection> {
+    const { grant } = attachment
+    // A circuit can arrive before the verdict does.
+    const onConnected = (open: Connection) => {
+      attachment.connection = open
+    }
+    attachment.usesFirstCredential = false
+    try {
+      return await this.#ask(grant, { signal }, onConnected)
+    } catch (error) {
+      const [credential] = grant.changes?.former ?? []
+      if (credential === undefined || toDpsError(error).code !== 'NOT_FOUND') throw error
+      const first = { ...grant, credential, changes: undefined }
+      const connection = await this.#ask(first, { signal }, onConnected)
+      attachment.usesFirstCredential = true
+      return connection
     }
   }
 

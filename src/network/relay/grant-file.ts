@@ -4,6 +4,8 @@ import { join } from 'node:path'
 import { MirroredFile } from '../../base/index.js'
 import type { RelayGrant } from './attachments.js'
 
+type Row = Record<Exclude<keyof RelayGrant, 'changes'>, string> & { former?: string[] }
+
 /**
  * A list of relays in the folder `relay` of a data directory. `own.json` has those that were added
  * while the machine had no drive, and a node keeps a copy of its drive's relays in `drive.json`.
@@ -39,16 +41,18 @@ export class GrantFile {
 
 function textOf(grants: readonly RelayGrant[]): string {
   const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
-  const rows = grants.map(({ peerId, addr, householdId, secret, credential }) => {
-    return { peerId, addr, householdId, secret: hex(secret), credential: hex(credential) }
+  const rows = grants.map(({ peerId, addr, householdId, secret, credential, changes }) => {
+    const secrets = { secret: hex(secret), credential: hex(credential) }
+    return { peerId, addr, householdId, ...secrets, former: changes?.former.map(hex) }
   })
   return `${JSON.stringify(rows, null, 2)}\n`
 }
 
 function parse(bytes: Buffer): RelayGrant[] {
-  const rows: Record<keyof RelayGrant, string>[] = JSON.parse(bytes.toString())
-  return rows.map((row) => ({
+  const rows: Row[] = JSON.parse(bytes.toString())
+  return rows.map(({ former, ...row }) => ({
     ...row,
+    ...(former && { changes: { former: former.map((each) => Buffer.from(each, 'hex')) } }),
     secret: Buffer.from(row.secret, 'hex'),
     credential: Buffer.from(row.credential, 'hex'),
   }))

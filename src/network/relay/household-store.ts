@@ -100,13 +100,14 @@ export class HouseholdStore {
   }
 
   /**
-   * Checks an untrusted request. If the code is unused, it is bound to the request's credential.
+   * Checks an untrusted request. If the code is unused, or is bound to one of the request's former
+   * credentials, it is bound to the request's credential.
    *
    * @returns the household, or the reason for refusing it
    * @throws if the household's files can't be read or written
    */
   authenticate(request: AttachRequest): Promise<Household | AttachVerdict> {
-    const { householdId: id, secret, credential } = request
+    const { householdId: id, secret, credential, changes } = request
     // Strangers must not be able to fill the queue.
     if (!ID.test(id) || !this.has(id)) return Promise.resolve('unknown')
     return this.#redeeming.run(async () => {
@@ -116,8 +117,11 @@ export class HouseholdStore {
       const { secretHash: _, ...household } = { ...value, id }
       const key = await this.#key(id).read()
       if (key.isCorrupt) return 'failed'
-      if (key.value !== undefined) return matches(credential, key.value) ? household : 'used'
-      if (value.expiresAtMs <= Date.now()) return 'expired'
+      const bound = key.value
+      if (bound === undefined) {
+        if (value.expiresAtMs <= Date.now()) return 'expired'
+      } else if (matches(credential, bound)) return household
+      else if (!changes?.former.some((each) => matches(each, bound))) return 'used'
       if (credential.length > 0) await this.#key(id).write(hashOf(credential))
       return household
     })

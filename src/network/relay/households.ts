@@ -69,7 +69,8 @@ interface Caller {
 }
 
 interface Attached extends Household {
-  machines: Set<Connection>
+  /** The credential that each machine has presented, by its connection. */
+  machines: Map<Connection, Uint8Array>
   /** Oldest first. */
   circuits: Set<OpenCircuit>
   bandwidth: BandwidthLimit
@@ -160,22 +161,38 @@ export class HouseholdRelay {
     }).catch((error) => stream.abort(toDpsError(error)))
   }
 
-  async #decide(request: AttachRequest, connection: Connection): Promise<AttachVerdict> {
+  /**
+   * Checks a request. If it has changed the household's credential, the machines that are attached
+   * with an earlier one are disconnected, which also ends their claims.
+   *
+   * @returns the household, or the reason for refusing it
+   */
+  async authenticate(request: AttachRequest): Promise<Household | AttachVerdict> {
     const found = await this.#store.authenticate(request).catch((err) => {
       this.#log.error({ err }, "could not read or write the relay's list of households")
       return 'failed' as const
     })
+    if (typeof found === 'string' || request.credential.length === 0) return found
+    for (const [connection, credential] of [...(this.#households.get(found.id)?.machines ?? [])]) {
+      if (Buffer.compare(credential, request.credential) === 0) continue
+      connection.abort(new DpsError('PERMISSION_DENIED', 'the household has changed its secret'))
+    }
+    return found
+  }
+
+  async #decide(request: AttachRequest, connection: Connection): Promise<AttachVerdict> {
+    const found = await this.authenticate(request)
     if (typeof found === 'string') return found
     if (request.credential.length === 0) return 'accepted'
     if (!connection.direct || connection.status !== 'open') return 'failed'
-    return this.#attach(found, connection) ? 'accepted' : 'full'
+    return this.#attach(found, connection, request.credential) ? 'accepted' : 'full'
   }
 
-  #attach(invited: Household, connection: Connection): boolean {
+  #attach(invited: Household, connection: Connection, credential: Uint8Array): boolean {
     const peerId = connection.remotePeer.toString()
     const household = this.#households.get(invited.id) ?? {
       ...invited,
-      machines: new Set(),
+      machines: new Map(),
       circuits: new Set(),
       bandwidth: new BandwidthLimit(invited.bytesPerSecond),
       callers: new Map(),
@@ -186,7 +203,7 @@ export class HouseholdRelay {
     if (machines.size >= MACHINES_MAX) return false
     // Each address that waits for bandwidth listens to it.
     setMaxListeners(0, household.left.signal)
-    machines.add(connection)
+    machines.set(connection, credential)
     this.#households.set(id, household)
     this.#machines.set(peerId, { connection, household })
     this.#sweeping ??= setInterval(() => this.#sweep(), SWEEP_MS).unref()
@@ -209,7 +226,7 @@ export class HouseholdRelay {
       if (this.#store.has(id)) continue
       this.#log.info(`disconnecting ${name}, which was revoked`)
       const reason = new DpsError('PERMISSION_DENIED', 'the household was revoked')
-      for (const connection of [...machines]) connection.abort(reason)
+      for (const connection of [...machines.keys()]) connection.abort(reason)
     }
     const all = [...this.#households.values()]
     const bufferedFor = ({ circuits }: Attached) => sumOf(circuits, bufferedIn)

@@ -7,7 +7,7 @@ import { type CliOptions, cli } from '../../cli/support.js'
 import { collect } from '../../support/files.js'
 import { type LocalPeer, startPeer } from '../../support/nodes.js'
 import { S3Client } from '../../support/s3-client.js'
-import { cleanUp } from '../../support/temp.js'
+import { cleanUp, eventually } from '../../support/temp.js'
 import { Drive } from '../../sync/computer.js'
 
 const PASSWORD = 'the password of everybody'
@@ -206,12 +206,11 @@ describe('a rename', () => {
     await move(`${own}/in`, other)
     expect(await accessTo(secret, `${other}/a`)).toBe('none')
     for (const each of links) {
-      expect([await each.read('a'), (await each.listed())!.isBroken]).toEqual([401, true])
+      expect(await each.read('a')).toBe(401)
+      await eventually('the link is revoked', async () => (await each.listed()) === undefined)
     }
-    for (const client of creators) {
-      const listed = JSON.stringify(await client.access.listTokens({}))
-      expect([listed.includes(`"${own}/in"`), listed.includes(other)]).toEqual([true, false])
-    }
+    const listed = JSON.stringify(await program.access.listTokens({}))
+    expect([listed.includes(`"${own}/in"`), listed.includes(other)]).toEqual([true, false])
   })
 })
 

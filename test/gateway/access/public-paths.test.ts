@@ -114,7 +114,7 @@ test('a device cannot reduce the number of copies of a folder or file', async ()
   )
 })
 
-test('a public policy follows moves, copies and restores by an admin, but not by a device', async () => {
+test('a public policy follows moves and copies by an admin, but not by a device', async () => {
   const { owner, device } = await drive()
   await owner.client.namespace.move({ from: '/web', to: '/www' })
   await owner.client.namespace.copy({ from: '/flyer', to: '/old' })
@@ -122,7 +122,7 @@ test('a public policy follows moves, copies and restores by an admin, but not by
   await owner.apply('/docs', 'public')
   const { namespace, versions } = device.client
   for (const path of ['/old', '/docs']) await namespace.removePath({ path, recursive: true })
-  expect(await owner.publicPaths()).toMatchObject({ hasRemoved: true })
+  await eventually('the trash is private', async () => !(await owner.publicPaths()).hasRemoved)
 
   await namespace.move({ from: '/www', to: '/taxes' })
   await namespace.copy({ from: '/flyer', to: '/copied' })

@@ -178,6 +178,21 @@ test('an object ACL applies to these bytes at this key until it is revoked', asy
   ])
 })
 
+test('a restored object does not get its ACL back', async () => {
+  const { admin, client, statusOf } = await start()
+  await admin.send('PUT', '/drive/a', { body: 'x', headers: PUBLIC })
+  const { height } = (await client.history.seal({})).block!
+  for (const restore of [
+    () => client.versions.restore({ path: '/drive/a' }),
+    () => client.history.restoreHistory({ height, path: '/drive/a' }),
+  ]) {
+    await admin.send('DELETE', '/drive/a')
+    await restore()
+    expect((await admin.send('GET', '/drive/a')).status).toBe(200)
+    expect(await statusOf('GET', '/drive/a')).toBe(403)
+  }
+})
+
 test('a bucket ACL allows listing, and a multipart upload keeps its ACL', async () => {
   const { admin, anybody, statusOf } = await start()
   const create = async (acl: string) =>

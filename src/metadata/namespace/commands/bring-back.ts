@@ -19,6 +19,7 @@ import { namespaceCommand } from './define.js'
 import { makeDirectories, makeDirectory } from './implicit-directories.js'
 import { applyItems } from './items.js'
 import { checkAuthor, disposeEntry, originOf } from './past.js'
+import { withoutPublicAccess } from './restore.js'
 import type { NamespaceTransaction } from './transaction.js'
 
 export const bringBack = namespaceCommand({
@@ -26,6 +27,8 @@ export const bringBack = namespaceCommand({
   tag: 122,
   request: wire.BringBack,
   result: wire.PutResult,
+  version: 2,
+  leastVersion: () => 1,
   audit: null,
   apply: (tx, { items, by }) => {
     checkAuthor(by)
@@ -75,12 +78,14 @@ function bringBackItem(tx: NamespaceTransaction, item: PutItem, by: string): Ent
     // Add the new reference before removing the old one, because both may refer to the same
     // content.
     const file = tx.referCopy({ kind: 'file', fileId, sizeBytes, policy, ...common })
-    tx.setEntry(directoryId, name, {
+    const restored = {
       ...file,
       ...(sha256 && { sha256 }),
       ...(details && { details }),
       origin: originOf(tx, by),
-    })
+    }
+    const admitted = tx.commandVersion >= 2 ? withoutPublicAccess(tx, restored, entry) : restored
+    tx.setEntry(directoryId, name, admitted)
   }
   disposeEntry(tx, spot, { by, isReplaced: true })
   return { version, replaced }

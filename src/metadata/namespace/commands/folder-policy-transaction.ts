@@ -6,6 +6,8 @@ import {
   changeReference,
   isPublicPolicy,
   type LedgerTransaction,
+  pastPolicy,
+  privateCounterpart,
   unknownPolicy,
 } from '../../contents/index.js'
 import type { RecordTransaction } from '../../state-machine/index.js'
@@ -37,7 +39,7 @@ export interface FolderPolicyTransactionInit {
 
 /**
  * A command's view of folder storage policies. It applies policy inheritance, and ensures that only
- * admins make paths public.
+ * admins make paths public, and that nothing returns from the trash or the history as public.
  */
 export class FolderPolicyTransaction {
   readonly #init: FolderPolicyTransactionInit
@@ -104,6 +106,51 @@ export class FolderPolicyTransaction {
     if (entry.kind === 'directory') this.#withdrawBelow(entry.directoryId)
     const isNew = this.#isPublicFile(entry) && !this.#isPublicFile(replaced)
     return isNew ? this.changed(entry, DEFAULT_POLICY, false) : entry
+  }
+
+  /**
+   * Returns the entry to store for a restore. Only a file that replaces a public file keeps its own
+   * public policy. The files in a folder must have been withdrawn before (see `withdrawRemoved`).
+   */
+  restored(entry: NamespaceEntry, replaced: NamespaceEntry | undefined): NamespaceEntry {
+    if (entry.kind === 'directory') this.#restoreBelow(entry.directoryId)
+    if (!this.#isPublicFile(entry) || this.#isPublicFile(replaced)) return entry
+    return this.changed(entry, this.#counterpart(entry.policy), false)
+  }
+
+  /** Makes a restored folder private, and has its withdrawn files inherit a policy again. */
+  #restoreBelow(top: DirectoryId): void {
+    const { tree } = this.#init
+    const below = [...this.#all.keys()].filter((id) => isWithin(tree, id, top))
+    for (const id of new Set([top, ...below])) {
+      this.withdrawFolder(id)
+      if (tree.directory(id)?.entries) this.#mark(id)
+    }
+  }
+
+  /** Removes a folder's own policy if it is public, and marks the folder for a policy update. */
+  withdrawFolder(id: DirectoryId): void {
+    const policy = this.#all.get(id)
+    if (policy === undefined || !this.#isPublic(policy)) return
+    this.set(id, this.#counterpart(policy))
+    this.#mark(id)
+  }
+
+  /**
+   * Ends public access to a file in a removed folder, and returns the resulting entry. The file then
+   * refers to its content as a past version does, because a private reference would also hide the
+   * same content at a path that is still public.
+   */
+  withdrawn(file: FileEntry): FileEntry {
+    if (!this.#isPublic(file.policy)) return file
+    const own = inheritsPolicy(file) ? DEFAULT_POLICY : this.#counterpart(file.policy)
+    return own === DEFAULT_POLICY
+      ? this.changed(file, pastPolicy(file.policy), true)
+      : this.changed(file, own, false)
+  }
+
+  #counterpart(policy: string): string {
+    return privateCounterpart(this.#init.ledger.view, policy)
   }
 
   #withdrawBelow(top: DirectoryId): void {

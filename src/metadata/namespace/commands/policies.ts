@@ -9,7 +9,15 @@ import { policiesOf } from '../../contents/index.js'
 import { stateError } from '../../state-machine/index.js'
 import { hasObjectLock } from '../object-lock.js'
 import { type DirectoryId, type FileEntry, ROOT_DIRECTORY } from '../types.js'
-import { checkExpected, checkNames, expectedDirectory, notFound, pathOf, spotAt } from '../walk.js'
+import {
+  checkExpected,
+  checkNames,
+  expectedDirectory,
+  isAttached,
+  notFound,
+  pathOf,
+  spotAt,
+} from '../walk.js'
 import { namespaceCommand } from './define.js'
 import type { NamespaceTransaction } from './transaction.js'
 
@@ -69,20 +77,25 @@ export function checkNotWeaker(tx: NamespaceTransaction, before: string, after: 
   throw stateError(tx.isDevice ? 'fewerCopiesByDevice' : 'fewerCopiesNeedAdmin')
 }
 
+/** From version 2 on, this also ends the public access to a removed folder and to its files. */
 export const inheritPolicy = namespaceCommand({
   type: 'inheritPolicy',
   tag: 64,
   request: wire.InheritPolicy,
   result: wire.InheritPolicyResult,
+  version: 2,
+  leastVersion: () => 1,
   audit: null,
   apply: (tx, { directoryId, names, marked }) => {
+    const isRemoved = tx.commandVersion >= 2 && !isAttached(tx, directoryId)
+    if (isRemoved) tx.policies.withdrawFolder(directoryId)
     let done = 0
     for (const name of names) {
       // The leader sends the remaining names in another command.
       if (tx.isBudgetExhausted) return { done }
       const entry = tx.entry(directoryId, name)
       if (entry?.kind === 'directory') tx.policies.markBelow(entry.directoryId)
-      if (entry?.kind === 'file') tx.inheritPolicy(directoryId, name, entry)
+      if (entry?.kind === 'file') tx.inheritPolicy(directoryId, name, entry, isRemoved)
       done++
     }
     if (marked !== undefined) tx.policies.unmark(directoryId, marked)

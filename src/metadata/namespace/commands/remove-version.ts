@@ -17,7 +17,8 @@ export const removeVersion = namespaceCommand({
   type: 'removeVersion',
   tag: 166,
   request: wire.RemoveVersion,
-  version: 2,
+  version: 3,
+  leastVersion: () => 2,
   audit: null,
   apply: applyRemoveVersion,
 })

@@ -10,6 +10,7 @@ import type {
 } from '../../../wire/state/types.js'
 import { stateError } from '../../state-machine/index.js'
 import { namesInPath } from '../bucket-names.js'
+import { publicMarkOf, withoutPublicMark } from '../codec.js'
 import { unsetAttributes } from '../inheritance.js'
 import { isLockedEntry, lockedObject } from '../object-lock.js'
 import { type Author, ROOT_DIRECTORY } from '../types.js'
@@ -41,7 +42,8 @@ export const restore = namespaceCommand({
   tag: 59,
   request: wire.Restore,
   result: wire.PutResult,
-  version: 2,
+  version: 3,
+  leastVersion: () => 2,
   audit: null,
   apply: (tx, { items, by }) => {
     checkAuthor(by)
@@ -90,7 +92,9 @@ export function restoreItem(tx: NamespaceTransaction, item: RestoreItem, by: Aut
   // When restoring into a folder with a shorter undo window, the past version must be kept as well.
   if (owedMs === 0 || past.entry.kind === 'directory') tx.takePastVersion(item.past)
   else if (past.entry.kind === 'file') tx.referAsPast(tx.referCopy(past.entry))
-  tx.setEntry(spot.directoryId, spot.name, entryOf(tx, past, spot.entry))
+  const entry = entryOf(tx, past, spot.entry)
+  const admitted = tx.commandVersion >= 3 ? withoutPublicAccess(tx, entry, spot.entry) : entry
+  tx.setEntry(spot.directoryId, spot.name, admitted)
   if (past.entry.kind === 'directory') {
     tx.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
     holdFolder(tx, past.entry.directoryId, owedMs)
@@ -100,6 +104,22 @@ export function restoreItem(tx: NamespaceTransaction, item: RestoreItem, by: Aut
   tx.noteMoveInto(spot.directoryId)
   const names = namesInPath(pathOf(tx, place))
   return { version: tx.version, replaced: isReplaced, names }
+}
+
+/**
+ * Returns a restored entry without the public policy or `public-read` ACL that it once had. It keeps
+ * what the entry that it replaces has too, because that path has never stopped being public.
+ */
+export function withoutPublicAccess(
+  tx: NamespaceTransaction,
+  restored: NamespaceEntry,
+  replaced: NamespaceEntry | undefined,
+): NamespaceEntry {
+  const entry = tx.policies.restored(restored, replaced)
+  if (entry.kind !== 'file' || entry.details === undefined) return entry
+  const current = replaced?.kind === 'file' ? replaced.details : undefined
+  const isStillPublic = current && publicMarkOf(current) === publicMarkOf(entry.details)
+  return isStillPublic ? entry : { ...entry, details: withoutPublicMark(entry.details) }
 }
 
 /**

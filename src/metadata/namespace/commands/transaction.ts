@@ -485,12 +485,14 @@ export class NamespaceTransaction implements NamespaceTree {
   /**
    * Applies the folder's storage policy to a file, unless the file has its own. Does not produce a
    * change feed event.
+   *
+   * @param isRemoved whether the folder was removed, in which case only public access is ended
    */
-  inheritPolicy(directory: DirectoryId, name: string, file: FileEntry): void {
-    const inheriting = this.policies.placed(directory, file)
-    if (inheriting === file) return
-    this.policies.entryChanged({ directoryId: directory, name }, file, inheriting)
-    this.#set(this.#entry(directory, name), inheriting)
+  inheritPolicy(directory: DirectoryId, name: string, file: FileEntry, isRemoved: boolean): void {
+    const after = isRemoved ? this.policies.withdrawn(file) : this.policies.placed(directory, file)
+    if (after === file) return
+    this.policies.entryChanged({ directoryId: directory, name }, file, after)
+    this.#set(this.#entry(directory, name), after)
   }
 
   /** Stores a file's SHA-1 without changing its version or producing a change feed event. */
