@@ -509,6 +509,87 @@ describe('client: leaders', () => {
     await metadata.execute({ type: 'remove', place: at('a'), recursive: true })
   })
 
+  describe('client: the grants of tokens', () => {
+    const at = (...names: string[]) => ({ directoryId: 0, names })
+    const attributes = { mode: 0o755, uid: 0, gid: 0, mtimeNs: 0n }
+    const FULL = { code: 'RESOURCE_EXHAUSTED' }
+    const LONG = Array.from({ length: 15 }, () => 'e'.repeat(250))
+    const REMOVE = { type: 'remove', place: at('a'), recursive: true } as const
+
+    async function drive() {
+      const group = await new Group().open()
+      const metadata = group.metadata('m1:1')
+      const mkdir = (...names: string[]) =>
+        metadata.execute({ type: 'mkdir', place: at(...names), attributes, parents: true })
+      await mkdir('a', 'b')
+      let count = 0
+      /** Creates a token with four paths in a folder. The owner's have no limit. */
+      const create = (folder: string[], user = '', options = {}) => {
+        const id = `${count++}`.padStart(8, '0')
+        const paths = [0, 1, 2, 3].map((n) => `/${folder.join('/')}/${n}`)
+        const token = { id, user, paths, label: '', parent: '', secretHash: new Uint8Array(32) }
+        return metadata.execute(
+          { type: 'createToken', role: 'reader', ttlMs: 0, ...token },
+          options,
+        )
+      }
+      const addUser = async (id: string) => {
+        const rights = { role: 'writer', paths: ['/a'] } as const
+        await metadata.execute({ type: 'setUser', name: id, isNew: true, ...rights })
+        const user = { kind: 'user', id, version: group.machine.appliedIndex } as const
+        return { caller: { ...user, needs: 'write', skipsPathCheck: false } as const }
+      }
+      return { group, metadata, mkdir, create, addUser }
+    }
+
+    test("of one user can't keep the owner from moving or removing a folder", async () => {
+      const { metadata, create, addUser } = await drive()
+      const mira = await addUser('mira')
+      const all = Array.from({ length: 650 }, () => create(['a', ...LONG], 'mira', mira))
+      const results = await Promise.allSettled(all)
+      expect(results[30]).toMatchObject({ status: 'fulfilled' })
+      expect(results.at(-1)).toMatchObject({ reason: FULL })
+      await create(['a'], 'zoe', await addUser('zoe'))
+      await metadata.execute({ type: 'rename', from: at('a'), to: at('c'), into: false })
+      await metadata.execute({ ...REMOVE, place: at('c') })
+    })
+
+    test("of all users can't keep the owner from removing a folder", async () => {
+      const { metadata, create, addUser } = await drive()
+      const mira = await addUser('mira')
+      for (let n = 0; n < 470; n++) await create(['a', ...LONG])
+      await expect(create(['a'], 'mira', mira)).rejects.toThrow("the paths of the drive's tokens")
+      await metadata.execute(REMOVE)
+    })
+
+    test("can't grow beyond a user's limit through that user's move", async () => {
+      const { metadata, mkdir, create, addUser } = await drive()
+      const mira = await addUser('mira')
+      for (let n = 0; n < 100; n++) await create(['a', 'b'], 'mira', mira)
+      await mkdir('a', ...LONG)
+      const move = { type: 'rename', from: at('a', 'b'), into: false } as const
+      await expect(metadata.execute({ ...move, to: at('a', ...LONG, 'b') }, mira)).rejects.toThrow(
+        'the paths of your tokens',
+      )
+      await metadata.execute({ ...move, to: at('a', 'c') }, mira)
+    })
+
+    test('are checked before a restore from the trash or the history', async () => {
+      const { group, metadata, create } = await drive()
+      await metadata.execute({ ...REMOVE, by: 'me' })
+      for (let n = 0; n < 700; n++) await create(['a', ...LONG])
+      const proposed = group.proposals.length
+      const content = { kind: 'directory', restore: false } as const
+      const items = [{ place: at('a', 'b'), content, attributes }]
+      for (const command of [
+        { type: 'restore', items: [{ past: 1 }] },
+        { type: 'bringBack', items, by: 'me' },
+      ] as const)
+        await expect(metadata.execute(command), command.type).rejects.toMatchObject(FULL)
+      expect(group.proposals).toHaveLength(proposed)
+    })
+  })
+
   test('client: only a waiting call has a timer', async () => {
     const group = await new Group().open()
     const metadata = group.metadata('m1:1')

@@ -10,7 +10,7 @@ import { apply } from '../../src/metadata/state-machine/apply.js'
 import { ChangeFeed } from '../../src/metadata/state-machine/feed.js'
 import { encodeState } from '../../src/metadata/state-machine/state-codec.js'
 import { StateValue } from '../../src/metadata/state-machine/state-value.js'
-import { tooManyGrants } from '../../src/metadata/users/index.js'
+import { affectedGrants, tooManyGrants } from '../../src/metadata/users/index.js'
 import * as wire from '../../src/wire/state/messages.js'
 import type { PutItem } from '../../src/wire/state/types.js'
 
@@ -133,19 +133,18 @@ function withTokens(name: string, paths: number, isMoved: boolean): number {
   const to = at(ROOT_DIRECTORY, 'moved')
   replica.put([folder(TOP)])
   let tokens = 0
-  while (tokens % 25 > 0 || !tooManyGrants(replica, TOP, isMoved ? to : undefined)) {
+  const command = isMoved
+    ? ({ type: 'rename', from: TOP, to, into: false } as const)
+    : ({ type: 'remove', place: TOP, recursive: true } as const)
+  const isRefused = () => tooManyGrants(replica, affectedGrants(replica, command)!)
+  while (tokens === 0 || tokens % 25 > 0 || !isRefused()) {
     const id = `${tokens++}`.padStart(8, '0')
     const own = times(paths, (n) => `/top/${id}-${n}${`/${name}`.repeat(6)}`)
     const rest = { user: '', label: '', parent: '', ttlMs: 0, secretHash: new Uint8Array(32) }
     replica.run({ type: 'createToken', id, role: 'reader', paths: own, ...rest })
     if (tokens > 10_000) throw new Error('the change was never refused')
   }
-  const changes = replica.run(
-    isMoved
-      ? { type: 'rename', from: TOP, to, into: false }
-      : { type: 'remove', place: TOP, recursive: true },
-  )
-  return changes && tokens
+  return replica.run(command) && tokens
 }
 
 const CASES: Record<string, () => unknown> = {

@@ -93,7 +93,7 @@ export const HELP_NOTES: Readonly<Record<string, readonly string[]>> = {
     'Once the drive has other users, an admin must pass --path, --metrics or --admin. A single admin account counts as your own.',
     'Anything created with a token expires or is revoked along with it. A read-only token cannot create tokens or links, or take locks.',
     'With a token that is limited to certain folders, commands accept only paths in those folders, and no CIDs.',
-    'Each user can have up to 1,000 tokens and links. Expired ones are removed from the lists after 30 days.',
+    'Each user can have up to 1,000 tokens and links, or fewer if their paths are many or long. Expired ones are removed from the lists after 30 days.',
   ],
   share: [
     'A link moves with its folder. A different folder that later takes the same name is not shared. A link to a file shows whatever is saved under that name, and ends when the name has been vacant for 10 seconds.',

@@ -65,8 +65,8 @@ import {
   type View,
   WRITABLE_LEVEL,
 } from '../state-machine/index.js'
-import { tooManyGrants } from '../users/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
+import { GrantGuard } from './grant-guard.js'
 import { lostLogError } from './lost-log.js'
 import { explainNoQuorum, type QuorumLoss } from './no-quorum.js'
 import type { Peers, ProposalReceiver, ProposeRoute } from './peers.js'
@@ -251,6 +251,7 @@ export class MetadataClient implements Part, ProposalReceiver {
    */
   #isUnconfirmed = false
   readonly #session: CurrentSession
+  readonly #grants = new GrantGuard()
   /** Forwarded proposals that are in flight, each with the leader it was sent to. */
   readonly #forwarded = new Set<{ to: NodeId; abort: AbortController }>()
   #stopped = false
@@ -378,10 +379,10 @@ export class MetadataClient implements Part, ProposalReceiver {
     if (versionAt(command, this.#level()) === undefined) await this.#catchUpLevel(command, options)
     const level = this.#level()
     const encoded = encodeCommand(command, level)
-    const tooCostly = this.#costError(command)
-    if (tooCostly !== undefined) throw tooCostly
+    const growth = this.#grants.check(this.#replica?.machine, command, options.caller)
     const deadline = this.#deadline(options)
     try {
+      if (growth) await this.#grants.reserve(growth, () => this.read(options), options)
       // This loop is deliberately not split into several functions, because every additional
       // promise costs memory when thousands of calls are waiting.
       for (;;) {
@@ -429,21 +430,9 @@ export class MetadataClient implements Part, ProposalReceiver {
         }
       }
     } finally {
+      if (growth) this.#grants.release(growth)
       deadline.clear()
     }
-  }
-
-  /** Returns the error for a command that could exhaust the memory of the members. */
-  #costError(command: Command): DpsError | undefined {
-    const state = this.#replica?.machine
-    try {
-      if (state && command.type === 'rename') return tooManyGrants(state, command.from, command.to)
-      if (state && command.type === 'remove') return tooManyGrants(state, command.place)
-    } catch (error) {
-      // A replica that is being replaced can't be read, but its node can still propose.
-      if (!(error instanceof DpsError)) throw error
-    }
-    return undefined
   }
 
   #level(): number {

@@ -281,7 +281,7 @@ class GrantFollower {
 }
 
 /** Returns the ids that the folders which a command restores had in the history. */
-function restoredFolderIds({ items, sourceIds = [], parentIds = [] }: BringBack): number[] {
+export function restoredFolderIds({ items, sourceIds = [], parentIds = [] }: BringBack): number[] {
   return [...parentIds, ...sourceIds.filter((_, at) => items[at]?.content.kind === 'directory')]
 }
 
