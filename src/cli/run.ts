@@ -229,7 +229,7 @@ function remoteOf(url: string | undefined, env: NodeJS.ProcessEnv): RemoteNode |
   if (!token) {
     throw usageError(
       'connecting to a remote node requires a token in DPS_TOKEN',
-      'create one there with: dps-node token create',
+      'create one there with: dps-node token create --path FOLDER',
     )
   }
   return { url, token, ca: ca || undefined, sharedKey: sharedKey || undefined }

@@ -987,14 +987,14 @@ export class ApiClient {
     if (errno !== undefined && /CERT|SIGNATURE|ERR_TLS/.test(errno)) {
       return new DpsError('UNAUTHENTICATED', `the certificate of ${this.url} is not trusted`, {
         cause: thrown,
-        hint: 'set DPS_CA to the value shown when you create a token there with: dps-node token create',
+        hint: 'set DPS_CA to the value shown when you create a token there with: dps-node token create --path FOLDER',
       })
     }
     const error = toDpsError(thrown)
     if (error.code !== 'UNAUTHENTICATED' || error.hint !== undefined) return error
     return new DpsError('UNAUTHENTICATED', `the node at ${this.url} rejected the token`, {
       cause: thrown,
-      hint: "use the token from api.json in the running node's data directory, or create one there with: dps-node token create",
+      hint: "use the token from api.json in the running node's data directory, or create one there with: dps-node token create --path FOLDER",
     })
   }
 }

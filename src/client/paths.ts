@@ -25,7 +25,7 @@ export function queryOf(parameters: object): URLSearchParams {
 export function pathUrl(path: string, prefix = '/v1/files'): string {
   if (path.startsWith('s3://')) {
     throw new DpsError('INVALID_ARGUMENT', `${path} is in a bucket, not in a folder`, {
-      hint: 'use an S3 client to read or write it: dps-node connect rclone',
+      hint: 'use an S3 client to read or write it: dps-node connect rclone --path /BUCKET',
     })
   }
   const names = path.split('/').filter((name) => name !== '')

@@ -124,7 +124,7 @@ async function remote({
   }
   if (!token) {
     throw new DpsError('INVALID_ARGUMENT', `the node at ${url} requires a token`, {
-      hint: 'create one on that node with: dps-node token create',
+      hint: 'create one on that node with: dps-node token create --path FOLDER',
     })
   }
   const tls = sharedKey

@@ -68,7 +68,7 @@ export async function joinCluster(
   } catch (cause) {
     if (toDpsError(cause).code !== 'UNAUTHENTICATED') throw cause
     throw new DpsError('NOT_FOUND', 'this code has already been used, has expired or was revoked', {
-      hint: 'create a new one on a machine that hosts the drive with: dps-node device invite',
+      hint: 'create a new one on a machine that hosts the drive with: dps-node device invite --path FOLDER',
     })
   }
 }

@@ -1,11 +1,12 @@
 /** The `token` commands, which create, list and revoke API tokens. */
 
 import type { CreateTokenRequest, Init, Token } from '../../api-protocol/index.js'
-import { DpsError } from '../../base/index.js'
+import { DpsError, toDpsError } from '../../base/index.js'
 import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
 import { localPasswords, removeLocalPassword } from './dav-passwords.js'
 import { foldersText, withoutTrailingSlash } from './folders.js'
+import { checkNodeEnforces, METRICS_MEANWHILE } from './old-node.js'
 import { noteCreated } from './users.js'
 
 type Listed = Pick<
@@ -44,7 +45,7 @@ export const tokenList: CliCommand = async (context) => {
   }
   if (context.json) for (const token of tokens) context.value(jsonOf(token))
   else if (tokens.length > 0) context.table(tokens.map(rowOf), 4)
-  else context.note('there are no tokens; create one with: dps-node token create')
+  else context.note('there are no tokens; create one with: dps-node token create --path FOLDER')
 }
 
 /**
@@ -60,15 +61,16 @@ export const tokenCreate: CliCommand = async (context, [label = ''], options) =>
     ttlMs,
     ...(forMetrics ? { forMetrics } : { readOnly, showPast, role: admin ? 'admin' : 'writer' }),
   } satisfies Init<CreateTokenRequest>
-  const answer = await client.access.createToken(request, { signal: context.signal })
-  const { secret, token, url, ca } = answer
-  // An older node ignores the field, and creates a token with all rights.
-  if (forMetrics && !token!.forMetrics) {
-    await client.access.removeToken({ id: token!.id }, { signal: context.signal })
-    throw new DpsError('UNIMPLEMENTED', 'the node is too old to create a token for metrics', {
-      hint: 'update it; see docs/how-to/update.md',
+  await checkNodeEnforces(context, request)
+  const answer = await client.access
+    .createToken(request, { signal: context.signal })
+    .catch((cause) => {
+      const { code, message, reason } = toDpsError(cause)
+      if (!forMetrics || reason !== 'OLDER_MEMBERS') throw cause
+      const hint = `update the members that cluster status lists; ${METRICS_MEANWHILE}`
+      throw new DpsError(code, message, { cause, reason, hint })
     })
-  }
+  const { secret, token, url, ca } = answer
   noteCreated(context, answer)
   if (context.json) {
     context.value({ ...jsonOf(token!), token: secret, url: url || null, ca: ca || null })

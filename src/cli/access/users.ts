@@ -138,6 +138,12 @@ async function change(
   if ((options.showPast || options.hidePast) && (role || before?.role) === 'admin')
     throw usageError('an admin always sees the whole past', 'add: --role writer')
   const hasLists = isNew || role === 'admin'
+  // A node of 0.5.0 revokes tokens only on request, and reports only their number.
+  const isReset = !isNew && (newPassword || passwordStdin) && !options.keepTokens
+  const me = isReset || endTokens ? await client.access.whoAmI({}, { signal }) : undefined
+  const revokes = endTokens || (me !== undefined && me.user !== name)
+  const tokens = async () => (await client.access.listTokens({}, { signal })).tokens
+  const earlier = revokes && !me?.limitsCredentials ? await tokens() : undefined
   const answer = await client.access.setUser(
     {
       name,
@@ -145,7 +151,7 @@ async function change(
       role,
       password,
       newPassword,
-      endTokens,
+      endTokens: revokes,
       keepTokens: options.keepTokens ?? false,
       displayName,
       mayLinkReadOnly: options.allowLinks,
@@ -182,7 +188,10 @@ async function change(
     await client.namespace.setQuota({ path, limitBytes: quota }, { signal })
   }
   const { quotas } = await client.namespace.listQuotas({}, { signal })
-  const { revoked, endedTokens } = answer
+  const { endedTokens } = answer
+  const left = new Set(earlier && (await tokens()).map(({ id }) => id))
+  const revoked =
+    earlier?.filter(({ id, user }) => user === name && !left.has(id)) ?? answer.revoked
   const hasRevoked = endTokens || revoked.length > 0
   if (context.json) {
     const chosen = answer.password === '' ? {} : { password: answer.password }

@@ -186,7 +186,7 @@ function reportLockOut(
     hasRevoked('user') &&
       'remove any users listed above that you do not recognize, and give the others a new password: dps-node user set NAME --new-password',
     'ask all other users to change their passwords',
-    hasRevoked('s3-key') && 'give each S3 client a new key: dps-node s3 key create',
+    hasRevoked('s3-key') && 'give each S3 client a new key: dps-node s3 key create --path /BUCKET',
     'revoke any other tokens that were stored on the machine: dps-node token ls',
     removal.hasHistoryKey && 'write down the new history key: dps-node history key show',
     'change any secrets that other nodes have in common with the lost machine: s3.secret_key, api.shared_key, api.key, openid.client_secret, and the alert settings',

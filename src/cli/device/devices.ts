@@ -3,6 +3,7 @@
 import type { Device } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { foldersText, withoutTrailingSlash } from '../access/folders.js'
+import { checkNodeEnforces } from '../access/old-node.js'
 import { noteCreated } from '../access/users.js'
 import type { CliCommand } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
@@ -32,8 +33,10 @@ export const deviceInvite: CliCommand = async (context, _, options) => {
     ttl = 0,
   } = options as InviteOptions
   const { client } = await context.running()
+  const paths = path.map(withoutTrailingSlash)
+  await checkNodeEnforces(context, { paths, showPast })
   const { code, device, isLocalOnly, ...answer } = await client.devices.inviteDevice(
-    { name, paths: path.map(withoutTrailingSlash), readOnly, showPast, user, ttlMs: ttl },
+    { name, paths, readOnly, showPast, user, ttlMs: ttl },
     { signal: context.signal },
   )
   noteCreated(context, answer)
@@ -60,7 +63,7 @@ export const deviceList: CliCommand = async (context) => {
   const { devices } = await client.devices.listDevices({}, { signal: context.signal })
   if (context.json) for (const device of devices) context.value(jsonOf(device))
   else if (devices.length === 0) {
-    context.note('there are no devices; invite one with: dps-node device invite')
+    context.note('there are no devices; invite one with: dps-node device invite --path /')
   } else {
     const head = ['NAME', 'ID', 'USER', 'STATE', 'LAST CONTACT', 'FOLDERS']
     context.table([head, ...devices.flatMap(rowsOf)], 5)

@@ -44,7 +44,7 @@ export const mount: CliCommand = async (context, [given], options) => {
   if (!context.isDevice) {
     context.requireOwnNode(
       'mount',
-      'omit --node and DPS_NODE to use the node on this machine, or mount the remote one over WebDAV: dps-node connect davfs2',
+      'omit --node and DPS_NODE to use the node on this machine, or mount the remote one over WebDAV: dps-node connect davfs2 --path /',
     )
   }
   const mounts = await import('../../mount/index.js')

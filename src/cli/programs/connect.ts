@@ -1,8 +1,9 @@
 /**
  * The `connect` command, which prints a configuration that lets another program access the drive.
  */
-import { DpsError, shellWord } from '../../base/index.js'
+import { DpsError, shellWord, toDpsError } from '../../base/index.js'
 import { withoutTrailingSlash } from '../access/folders.js'
+import { checkNodeEnforces } from '../access/old-node.js'
 import { HOW_TO_LET_OTHERS_IN, reachableUrl } from '../access/shares.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
@@ -180,7 +181,13 @@ async function connectS3(
 ): Promise<Connected> {
   const { config, trust, path: usual } = S3_PROGRAMS[program]!
   const { path = usual, readOnly = false, showPast = false } = options
-  const key = await createKey(context, { path, readOnly, showPast })
+  const key = await createKey(context, { path, readOnly, showPast }).catch((cause) => {
+    const { code, message, reason } = toDpsError(cause)
+    if (options.path !== undefined || reason !== 'OLDER_MEMBERS') throw cause
+    const command = `dps-node connect ${program}${readOnly ? ' --read-only' : ''} --show-past`
+    const hint = `update the members that cluster status lists; until then, let the key see earlier versions in ${path}: ${command}`
+    throw new DpsError(code, message, { cause, reason, hint })
+  })
   const prefix = withoutTrailingSlash(path ?? '/').replace(/^(s3:\/)?\//, '')
   return {
     config: config({ ...key, prefix, readOnly }),
@@ -213,6 +220,7 @@ async function connectDav(
   const { signal } = context
   const paths = path === undefined ? [] : [folder]
   const request = { label: 'WebDAV', paths, readOnly, showPast, role: 'writer' as const }
+  await checkNodeEnforces(context, request)
   const { secret, token, url, ca } = await client.access.createToken(request, { signal })
   const origin = url || ownUrl
   if (needsTls && !origin.startsWith('https:')) {

@@ -18,7 +18,7 @@ export function pairFilesOf({ remote, settings }: CommandContext): PairFiles {
   if (remote === undefined) return new PairFiles(settings.dataDir)
   throw usageError(
     `sync must run on a node or device, and can't be used through ${remote.url}`,
-    'set up this computer as a device; on the node, run: dps-node device invite',
+    'set up this computer as a device; on the node, run: dps-node device invite --path /',
   )
 }
 

@@ -242,7 +242,8 @@ async function noteOmissions(context: CommandContext): Promise<void> {
   for (const omission of Object.values(NOT_IN_A_VAULT)) context.noteAsIs(`  - ${omission}`)
   context.note('give each user a new password with: dps-node user set NAME --new-password')
   context.note('connect each device again. Its files are kept, even those newer than the snapshot:')
-  context.note('  1. on this machine: dps-node device invite')
+  context.note('  1. on this machine: dps-node device invite --user NAME')
+  context.note('     (for a device of your own, use --path / instead of --user)')
   // These commands run on another machine, so this machine's data directory must not be added to
   // them.
   context.noteAsIs('  2. on the device: dps-node device leave --force')

@@ -304,7 +304,7 @@ function unknownCaller(principal: Principal, verb: Verb): DpsError {
   }
   const what = principal === STRANGER ? 'the token is not valid on this node' : 'no bearer token'
   return new DpsError('UNAUTHENTICATED', `api: ${what}`, {
-    hint: 'use the token from api.json in the data directory of the running node, or create one there with: dps-node token create',
+    hint: 'use the token from api.json in the data directory of the running node, or create one there with: dps-node token create --path FOLDER',
   })
 }
 

@@ -139,6 +139,7 @@ export function accessService(
         role: roleOf(principal),
         paths: principal.paths,
         readOnlyPaths: principal.readOnlyPaths ?? [],
+        limitsCredentials: true,
       }),
     },
     listUsers: {
@@ -401,8 +402,6 @@ export function accessService(
  * the cluster state.
  */
 const TOKENS_OF_USER_MAX = 1000
-/** Maximum number of paths in all of those together. Moving a folder has to update each of them. */
-const TOKEN_PATHS_OF_USER_MAX = 4000
 
 /**
  * Checks that the caller may create another token or link. The node's owner has no limit.
@@ -416,8 +415,7 @@ export async function checkTokenLimit(
 ): Promise<void> {
   if (user === '' && token === undefined) return
   const own = (await people.tokens(options)).filter((each) => each.user === user)
-  const paths = own.reduce((sum, { paths }) => sum + paths.length, 0)
-  if (own.length < TOKENS_OF_USER_MAX && paths < TOKEN_PATHS_OF_USER_MAX) return
+  if (own.length < TOKENS_OF_USER_MAX) return
   throw new DpsError(
     'RESOURCE_EXHAUSTED',
     `you have reached the limit of tokens and links (${own.length})`,

@@ -57,6 +57,7 @@ export async function withOwnStart<T>(
       "some members run an older version of dps-node, which can't hide a folder's past from a token, device or key",
       {
         cause,
+        reason: 'OLDER_MEMBERS',
         hint: 'add --show-past, or update the members that this lists: dps-node cluster status',
       },
     )

@@ -65,7 +65,7 @@ const FOR_DEVICE: typeof FOR_NODE = {
   prefix: 'dpsdevice1',
   name: 'code',
   other: 'this is not a device code',
-  hint: 'copy the whole code, or create a new one on a machine that hosts the drive with: dps-node device invite',
+  hint: 'copy the whole code, or create a new one on a machine that hosts the drive with: dps-node device invite --path FOLDER',
   use: 'this is a device code; to use it, run: dps-node device join CODE',
 }
 const FOR_RELAY: typeof FOR_NODE = {

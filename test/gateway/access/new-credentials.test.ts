@@ -137,3 +137,14 @@ test('with members at feature level 4, only a credential that they can enforce i
   ])
     expect(versionAt(command, 4)).toBeUndefined()
 })
+
+test('the hints of empty lists name commands that work once other users exist', async () => {
+  const { run, addMira } = await drive()
+  await addMira()
+  for (const list of ['token ls', 'device ls', 's3 key ls']) {
+    const { stderr } = await run(list)
+    const [, hinted] = /with: dps-node (?:--data-dir \S+ )?(.+)/.exec(stderr)!
+    const { code } = await run(hinted!.replace(/\/?(FOLDER|BUCKET)/, '/mira'))
+    expect(code, hinted).toBe(0)
+  }
+})
