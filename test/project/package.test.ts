@@ -76,9 +76,9 @@ test('package: every npm import is declared, and every dependency of an installa
   const imported = importedPackages('src', '.ts')
   const declared = { ...manifest.dependencies, ...manifest.devDependencies }
   expect([...imported.keys()].filter((name) => !(name in declared))).toEqual([])
-  // protons writes the codecs in `src/wire`. `classic-level` is the compiled part of `level`.
+  // protons writes the codecs in `src/wire` with protobufjs. `classic-level` is the compiled part of `level`.
   const unused = Object.keys(manifest.dependencies).filter((name) => !imported.has(name))
-  expect(unused).toEqual(['classic-level', 'protons'])
+  expect(unused).toEqual(['classic-level', 'protobufjs', 'protons'])
 })
 
 test('package: the lock file covers every platform, with a hash for each package', () => {

@@ -24,8 +24,15 @@ beforeAll(async () => {
 
 test('packing: an installation gets only the core libraries and what the bundle leaves out', () => {
   const core = ['libp2p', '@libp2p/kad-dht', '@libp2p/tcp', 'multiformats', 'level', 'protons']
+  // protons needs protobufjs as a peer, and npm doesn't pack the peers of a bundled dependency.
   expect(Object.keys(manifest.dependencies).sort()).toEqual(
-    [...core, '@chainsafe/libp2p-noise', '@chainsafe/libp2p-yamux', ...EXTERNAL].sort(),
+    [
+      ...core,
+      '@chainsafe/libp2p-noise',
+      '@chainsafe/libp2p-yamux',
+      'protobufjs',
+      ...EXTERNAL,
+    ].sort(),
   )
 })
 
