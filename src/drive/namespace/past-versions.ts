@@ -336,9 +336,13 @@ export class PastVersions {
       const moves = batch.filter((step) => step.kind === 'moveBack')
       // Earlier batches may have moved shared files and folders.
       if (moves.length > 0) places.forgetReaders()
+      // All destinations are chosen first, because a move of this batch may change who reads them.
+      const targets = await Promise.all(moves.map((move) => places.chooseForMove(move)))
       const entries =
         moves.length > 0
-          ? await Promise.all(moves.map((move) => this.#moveBack(move, progress, places, call)))
+          ? await Promise.all(
+              moves.map((move, at) => this.#moveBack(move, targets[at]!, progress, call)),
+            )
           : await this.#restoreAll(batch, places, progress, call)
       for (const [at, entry] of entries.entries()) {
         const { error } = entry
@@ -469,14 +473,13 @@ export class PastVersions {
 
   async #moveBack(
     step: UndoStep & { kind: 'moveBack' },
+    { to, detour }: Awaited<ReturnType<RestorePlaces['chooseForMove']>>,
     progress: UndoProgress,
-    places: RestorePlaces,
     call: AbortOptions,
   ): Promise<UndoneEntry> {
     const { from, path, timeMs, expected } = step
     const { metadata } = this.#components
     const moved = { change: 'moved' as const, changedAtMs: timeMs, movedTo: path }
-    const { to, detour } = await places.chooseForMove(step)
     try {
       const expectedFrom = expected === undefined ? {} : { expectedFrom: expected }
       if (detour?.to === '') throw noSafePlace(detour)
