@@ -84,6 +84,27 @@ test('an upload that replaces a private file in a public folder does not publish
   expect(await owner.policyAt('/flyer')).toBe('default')
 })
 
+test('a move, copy or restore over a private file in a public folder does not publish it', async () => {
+  const { owner, device, dataDir } = await drive()
+  const path = '/web/site/secret'
+  const run = (...args: string[]) => cli([...args, '--data-dir', dataDir])
+  await owner.put(path, 'inherited')
+  await owner.put(`${path}?policy=1-copies`, 'private')
+  const [, version] = /restore \S+ (\d+)/.exec((await run('versions', path)).stderr)!
+  for (const [text, replace] of Object.entries({
+    moved: () => device.client.namespace.move({ from: '/docs/new', to: path }),
+    copied: () => run('cp', '/docs/new', path),
+    inherited: () => run('restore', path, version!),
+  })) {
+    await owner.put('/docs/new', text)
+    await replace()
+    expect(await owner.send('GET', `/v1/files${path}`, '')).toBe(text)
+    expect(await owner.policyAt(path), text).toBe('1-copies')
+  }
+  await owner.client.namespace.move({ from: '/docs/new', to: '/web/site/index' })
+  expect(await owner.policyAt('/web/site/index')).toBe('public')
+})
+
 test('an import of a history writes into a shared folder only if that is confirmed', async () => {
   const { owner, dataDir } = await drive()
   const run = (...args: string[]) => cli([...args, '--data-dir', dataDir])

@@ -84,7 +84,7 @@ function bringBackItem(tx: NamespaceTransaction, item: PutItem, by: string): Ent
       ...(details && { details }),
       origin: originOf(tx, by),
     }
-    const admitted = tx.commandVersion >= 2 ? withoutPublicAccess(tx, restored, entry) : restored
+    const admitted = tx.commandVersion >= 2 ? withoutPublicAccess(tx, restored, spot) : restored
     tx.setEntry(directoryId, name, admitted)
   }
   disposeEntry(tx, spot, { by, isReplaced: true })

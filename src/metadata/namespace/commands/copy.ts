@@ -30,6 +30,8 @@ export const copy = namespaceCommand({
   tag: 62,
   request: wire.Copy,
   result: wire.PutResult,
+  version: 2,
+  leastVersion: () => 1,
   audit: null,
   apply: (tx, { items, by }) => {
     checkAuthor(by)
@@ -104,7 +106,8 @@ function copyItem(
     ctimeNs,
     version,
   }
-  tx.setEntry(target.directoryId, target.name, added)
+  const admitted = tx.commandVersion >= 2 ? tx.policies.keptPrivate(added, target) : added
+  tx.setEntry(target.directoryId, target.name, admitted)
   disposeEntry(tx, target, { by, isReplaced: true })
   return { version, replaced }
 }

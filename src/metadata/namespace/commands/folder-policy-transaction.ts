@@ -25,7 +25,7 @@ import { changedFolderKey, FOLDER_POLICIES_KEY, publicFileKey } from '../keys.js
 import { FOLDER_POLICIES_MAX } from '../limits.js'
 import { DETACHED, type NamespaceTree } from '../records.js'
 import type { DirectoryId, FileEntry } from '../types.js'
-import { isWithin } from '../walk.js'
+import { isWithin, type Spot } from '../walk.js'
 
 export interface FolderPolicyTransactionInit {
   records: RecordTransaction
@@ -170,6 +170,19 @@ export class FolderPolicyTransaction {
    */
   #isPublicFile(entry: NamespaceEntry | undefined): entry is FileEntry {
     return entry?.kind === 'file' && this.#isPublic(ownPolicy(entry))
+  }
+
+  /**
+   * Returns the entry to store in place of the one at `target`. A file that replaces a private file
+   * in a public folder takes over its policy, because editors save by moving a new file over the old.
+   */
+  keptPrivate(entry: NamespaceEntry, target: Spot): NamespaceEntry {
+    const isPrivate = (file: FileEntry) => !inheritsPolicy(file) && !this.#isPublic(file.policy)
+    const { entry: replaced, directoryId } = target
+    if (entry.kind !== 'file' || replaced?.kind !== 'file') return entry
+    if (isPrivate(entry) || !isPrivate(replaced)) return entry
+    if (!this.#isPublic(this.nearest(directoryId).policy)) return entry
+    return this.changed(entry, replaced.policy, false)
   }
 
   /** Updates the index of public files. Must be called whenever an entry is set or removed. */

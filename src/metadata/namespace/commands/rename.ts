@@ -37,13 +37,16 @@ export const rename = namespaceCommand({
   tag: 52,
   request: wire.Rename,
   result: wire.EntryChange,
+  version: 2,
+  leastVersion: () => 1,
   audit: null,
   apply: applyRename,
 })
 
 /**
  * Moves an entry, replacing the destination as POSIX `rename` does: a directory can replace only an
- * empty directory, and a file or symlink cannot replace a directory.
+ * empty directory, and a file or symlink cannot replace a directory. From version 2 of this command
+ * and of `settleConflict`, replacing a private file in a public folder keeps the path private.
  */
 export function applyRename(tx: NamespaceTransaction, command: Rename): EntryChange {
   const { from, expectedFrom, expectedTo, by, change = tx.version } = command
@@ -128,7 +131,8 @@ function move(
   tx.setEntry(source.directoryId, source.name, undefined)
   const moved =
     entry.kind === 'directory' ? entry : { ...entry, hasMoved: true, version, ctimeNs: tx.nowNs }
-  tx.setEntry(target.directoryId, target.name, moved)
+  const admitted = tx.commandVersion >= 2 ? tx.policies.keptPrivate(moved, target) : moved
+  tx.setEntry(target.directoryId, target.name, admitted)
   if (entry.kind === 'directory') {
     const record = tx.directory(entry.directoryId)
     assert(record !== undefined, `directory ${entry.directoryId} has no record`)

@@ -22,6 +22,7 @@ import {
   isDirectoryError,
   notFound,
   pathOf,
+  type Spot,
   spotAt,
 } from '../walk.js'
 import { namespaceCommand } from './define.js'
@@ -93,7 +94,7 @@ export function restoreItem(tx: NamespaceTransaction, item: RestoreItem, by: Aut
   if (owedMs === 0 || past.entry.kind === 'directory') tx.takePastVersion(item.past)
   else if (past.entry.kind === 'file') tx.referAsPast(tx.referCopy(past.entry))
   const entry = entryOf(tx, past, spot.entry)
-  const admitted = tx.commandVersion >= 3 ? withoutPublicAccess(tx, entry, spot.entry) : entry
+  const admitted = tx.commandVersion >= 3 ? withoutPublicAccess(tx, entry, spot) : entry
   tx.setEntry(spot.directoryId, spot.name, admitted)
   if (past.entry.kind === 'directory') {
     tx.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
@@ -113,9 +114,10 @@ export function restoreItem(tx: NamespaceTransaction, item: RestoreItem, by: Aut
 export function withoutPublicAccess(
   tx: NamespaceTransaction,
   restored: NamespaceEntry,
-  replaced: NamespaceEntry | undefined,
+  target: Spot,
 ): NamespaceEntry {
-  const entry = tx.policies.restored(restored, replaced)
+  const { entry: replaced } = target
+  const entry = tx.policies.keptPrivate(tx.policies.restored(restored, replaced), target)
   if (entry.kind !== 'file' || entry.details === undefined) return entry
   const current = replaced?.kind === 'file' ? replaced.details : undefined
   const isStillPublic = current && publicMarkOf(current) === publicMarkOf(entry.details)

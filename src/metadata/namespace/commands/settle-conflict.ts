@@ -17,6 +17,8 @@ export const settleConflict = namespaceCommand({
   tag: 73,
   request: wire.SettleConflict,
   result: wire.RemoveResult,
+  version: 2,
+  leastVersion: () => 1,
   audit: null,
   apply: applySettle,
 })
