@@ -36,6 +36,7 @@ const FINGERPRINTS: Record<string, string> = {
   'log-10.jsonl': '278c5c8519779c25db5f6178c761ce399dfb544b8433f2a41613e89cb4aa27d2',
   'log-11.jsonl': '8faa52bf65de6783c63baecd058adaa0f623b5f2cc6ef532bb42b7f63577cf73',
   'log-12.jsonl': '829a9ed4c2c1761996e88651fabb5e5b8198a14a6ba301180993393c1402b4d2',
+  'log-13.jsonl': 'd70ea2b75ce82a8583a35367f7cf10a9e972bf93d9279f28bc7f3163996854d1',
   'log-2.jsonl': 'b619ffc7aff3168eda60febfe65b32f7c26993b1652c4935e4850f15e8366c0c',
   'log-3.jsonl': 'da8acafc24c68630e85860360aebb7699fe2931ef69cd0038b57d6f5fcbc34bd',
   'log-4.jsonl': '94f62762113a3a38980e47c08103c950f1a0ef3eb9e7a1122dfe49f781d2034d',
