@@ -2,14 +2,9 @@
 
 import { type Command, Option } from 'commander'
 import { durationArgument, pastTime, sizeArgument } from '../options.js'
+import type { Exclusions } from '../vault/setup.js'
 import { repeated } from './access.js'
 import type { Build } from './build.js'
-
-/** The value of `--except`. It keeps the earlier exclusions unless it follows `--no-except`. */
-export interface Exclusions {
-  paths: string[]
-  keepsOthers: boolean
-}
 
 const excluding = (path: string, before?: Exclusions | false): Exclusions =>
   before

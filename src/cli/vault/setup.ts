@@ -4,7 +4,6 @@ import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { usageError } from '../output/errors.js'
 import { columns, shown } from '../output/format.js'
-import type { Exclusions } from '../program/vault.js'
 import { answerTo, isInteractive } from '../questions.js'
 import { accessOf, givenAddress, readCredentials, readRecoveryWords } from './access.js'
 import { chosenVaults } from './status.js'
@@ -32,6 +31,12 @@ function settingsOf(options: Options) {
     lockMs: lock,
     isOverflow: options.overflow as boolean | undefined,
   }
+}
+
+/** The value of `--except`. It keeps the earlier exclusions unless it follows `--no-except`. */
+export interface Exclusions {
+  paths: string[]
+  keepsOthers: boolean
 }
 
 /**
