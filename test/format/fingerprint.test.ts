@@ -69,6 +69,7 @@ const FINGERPRINTS: Record<string, string> = {
   'samples-23.jsonl': '34276272934212803d03b63c7aae0109d7ea41409b28589ea2ea7176e6e4a23d',
   'samples-24.jsonl': '6ec0ec813ab1db8615fdfed2e761b59f3c1cb827cc5913a81156b501acbccadd',
   'samples-25.jsonl': '22266fd0347892b31284cb163fae9c81c4bffa83777a8631358a361328a7c04d',
+  'samples-26.jsonl': 'c62a7de8880884dd8cd094fe98ae19e27744bfca1b1549be7f0339e3921399f1',
   'samples-3.jsonl': '12f520b4596bfc9f0d9ec97259c590ef41146474f90eed4dc1e6c64a3cff3fa5',
   'samples-4.jsonl': 'a744b103468500910733a906aab7cda203209c0805cf90834a04f27b1eb586fd',
   'samples-5.jsonl': 'bdd6238923e0dae6cfeee78a82e6c6d12590182c4bf73addd872979caa3b7ae2',
