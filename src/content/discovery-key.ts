@@ -29,13 +29,38 @@ export function digestRangeOf(key: Uint8Array): { gte: Digest; lte: Digest } {
   return { gte: filled(0), lte: filled(0xff) }
 }
 
-/** Searches the results of `digestKey`, in any order, for the digest that has this discovery key. */
-export function findByDiscoveryKey(
-  digestKeys: Iterable<string>,
-  key: Uint8Array,
-): Digest | undefined {
-  const prefix = digestKey(key).slice(0, PREFIX_BYTES)
-  for (const each of digestKeys)
-    if (each.startsWith(prefix) && hasDiscoveryKey(digestOfKey(each), key)) return digestOfKey(each)
-  return undefined
+/** Finds the digests of an unsorted table by their discovery keys, without a scan. */
+export class DiscoveryIndex {
+  /** The results of `digestKey` by their prefix. Nearly all are alone, and need no array. */
+  readonly #byPrefix = new Map<number, string | string[]>()
+
+  /** Adds a result of `digestKey`, unless it is already there. */
+  add(entry: string): void {
+    const others = this.#alike(entry).filter((each) => each !== entry)
+    this.#byPrefix.set(prefixOf(entry), others.length === 0 ? entry : [...others, entry])
+  }
+
+  /** Removes a result of `digestKey`. */
+  delete(entry: string): void {
+    const others = this.#alike(entry).filter((each) => each !== entry)
+    if (others.length === 0) this.#byPrefix.delete(prefixOf(entry))
+    else this.#byPrefix.set(prefixOf(entry), others)
+  }
+
+  /** Returns the digest that has this discovery key, if there is one. */
+  find(key: Uint8Array): Digest | undefined {
+    const digests = this.#alike(digestKey(key)).map(digestOfKey)
+    return digests.find((digest) => hasDiscoveryKey(digest, key))
+  }
+
+  #alike(entry: string): string[] {
+    const found = this.#byPrefix.get(prefixOf(entry)) ?? []
+    return typeof found === 'string' ? [found] : found
+  }
+}
+
+function prefixOf(entry: string): number {
+  let prefix = 0
+  for (let i = 0; i < PREFIX_BYTES; i++) prefix = (prefix << 8) | entry.charCodeAt(i)
+  return prefix
 }

@@ -44,9 +44,9 @@ export { ComposedTreeBuilder } from './composed-tree.js'
 export { concatenate, isLeaf, type WholeFile } from './concatenate.js'
 export { cutPieces, cutterFor } from './cutter.js'
 export {
+  DiscoveryIndex,
   digestRangeOf,
   discoveryKey,
-  findByDiscoveryKey,
   hasDiscoveryKey,
 } from './discovery-key.js'
 export { encodeParity, rebuildShards } from './erasure/coder.js'

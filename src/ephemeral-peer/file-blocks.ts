@@ -9,9 +9,9 @@ import { DpsError } from '../base/index.js'
 import {
   compareDigests,
   type Digest,
+  DiscoveryIndex,
   digestKey,
   type FileChunk,
-  findByDiscoveryKey,
   localPath,
   sha256,
 } from '../content/index.js'
@@ -55,6 +55,7 @@ interface Place {
 /** The blocks that a temporary peer can serve, indexed by digest. */
 export class FileBlocks {
   readonly #blocks: LRUCache<string, Uint8Array | Place[]>
+  readonly #index = new DiscoveryIndex()
 
   /**
    * Creates an empty index.
@@ -65,6 +66,8 @@ export class FileBlocks {
     this.#blocks = new LRUCache({
       maxSize: memoryBytes,
       sizeCalculation: (block) => ENTRY_BYTES + (block instanceof Uint8Array ? block.length : 0),
+      onInsert: (_, key) => this.#index.add(key),
+      dispose: (_, key, reason) => reason === 'set' || this.#index.delete(key),
     })
   }
 
@@ -103,7 +106,7 @@ export class FileBlocks {
 
   /** Returns the digest of the known block that has this discovery key, if there is one. */
   async find(key: Uint8Array): Promise<Digest | undefined> {
-    return findByDiscoveryKey(this.#blocks.keys(), key)
+    return this.#index.find(key)
   }
 
   /** Returns whether each digest belongs to a known block. It doesn't read any files. */

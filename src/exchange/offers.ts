@@ -8,7 +8,7 @@
  */
 import { LRUCache } from 'lru-cache'
 import { type AbortOptions, copyOf } from '../base/index.js'
-import { type Digest, digestKey, findByDiscoveryKey } from '../content/index.js'
+import { type Digest, DiscoveryIndex, digestKey } from '../content/index.js'
 
 /**
  * Maximum number of blocks that one fetch offers at a time, which covers at least 16 GiB of a large
@@ -41,17 +41,20 @@ export interface Offer {
  * serves them to any peer.
  */
 export class Offers {
-  readonly #open = new Set<LRUCache<string, Uint8Array | typeof IN_STORE>>()
+  readonly #open = new Map<LRUCache<string, Uint8Array | typeof IN_STORE>, DiscoveryIndex>()
   /** The callbacks of requests that are waiting for a block, keyed by the block's digest. */
   readonly #waiting = new Map<string, Set<() => void>>()
 
   /** Creates an empty offer for one fetch. The caller must close it. */
   open(): Offer {
+    const index = new DiscoveryIndex()
     const blocks = new LRUCache<string, Uint8Array | typeof IN_STORE>({
       maxSize: BLOCKS_MAX,
       sizeCalculation: () => 1,
+      onInsert: (_, key) => index.add(key),
+      dispose: (_, key, reason) => reason === 'set' || index.delete(key),
     })
-    this.#open.add(blocks)
+    this.#open.set(blocks, index)
     return {
       add: (digest, bytes) => {
         const key = digestKey(digest)
@@ -76,8 +79,8 @@ export class Offers {
 
   /** Returns the digest of the offered block that has this discovery key, if there is one. */
   find(key: Uint8Array): Digest | undefined {
-    for (const blocks of this.#open) {
-      const digest = findByDiscoveryKey(blocks.keys(), key)
+    for (const index of this.#open.values()) {
+      const digest = index.find(key)
       if (digest !== undefined) return digest
     }
     return undefined
@@ -126,7 +129,7 @@ export class Offers {
   #find(digest: Digest): Uint8Array | typeof IN_STORE | undefined {
     if (this.#open.size === 0) return undefined
     const key = digestKey(digest)
-    for (const blocks of this.#open) {
+    for (const blocks of this.#open.keys()) {
       const found = blocks.get(key)
       if (found !== undefined) return found
     }

@@ -5,8 +5,9 @@ import {
   type Digest,
   digestKey,
   digestOf,
-  findByDiscoveryKey,
+  digestOfKey,
   HashPool,
+  hasDiscoveryKey,
   sha256,
 } from '../../src/content/index.js'
 import { ChunkClient } from '../../src/exchange/client.js'
@@ -115,7 +116,8 @@ export async function serve(
       hashes: hashes(),
       allowed: () => false,
       readable: async (_peer, digests) => digests.map(() => true),
-      findPublic: async (key) => findByDiscoveryKey(store.chunks.keys(), key),
+      findPublic: async (key) =>
+        [...store.chunks.keys()].map(digestOfKey).find((digest) => hasDiscoveryKey(digest, key)),
       fetchFrom: async () => ({ chunks: 0, newBytes: 0 }),
       log: silentLog,
       ...components,

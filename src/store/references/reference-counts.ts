@@ -47,9 +47,6 @@ const ROUND_MANIFEST_BYTES_MAX = 8 * 1024 * 1024
 const ENTRY_BYTES = 9
 const RECOUNTED_TOGETHER = 512
 
-/** Maximum number of digests with the same prefix that are compared with a discovery key. */
-const SAME_PREFIX_MAX = 64
-
 const ROOT = 1
 const EXPANDED = 2
 const MANIFEST = 4
@@ -394,10 +391,9 @@ export class ReferenceCounts {
 
   /** Returns the referenced digest that has this discovery key. See {@link areReferenced}. */
   async find(key: Uint8Array): Promise<Digest | undefined> {
-    const digests = await this.#entries
-      .keys({ ...digestRangeOf(key), limit: SAME_PREFIX_MAX })
-      .all()
-    return digests.find((digest) => hasDiscoveryKey(digest, key))
+    for await (const digest of this.#entries.keys(digestRangeOf(key)))
+      if (hasDiscoveryKey(digest, key)) return digest
+    return undefined
   }
 
   /**
