@@ -59,7 +59,7 @@ import {
   type NameResolver,
   type PrivacyGuard,
 } from '../publishing/index.js'
-import type { SwarmNetwork } from '../read/index.js'
+import { PRIVACY_UNKNOWN, type SwarmNetwork } from '../read/index.js'
 import type { ChunkStore, Disks, References } from '../store/index.js'
 import type { DriveRelays } from './relays.js'
 import { type NodeSettings, nodeNameOf, withoutSecretSettings } from './settings.js'
@@ -407,6 +407,8 @@ export class Control implements NodeControl {
   /**
    * Yields the peers that provide a CID, starting with this node if it has the complete object. A
    * `limit` of 0 means no limit.
+   *
+   * @throws UNAVAILABLE if too few members are online to tell whether the CID is private
    */
   async *findProviders(
     cid: CID,
@@ -427,7 +429,9 @@ export class Control implements NodeControl {
     if (host.peers().length === 0) return
     // A private file is not announced, and a search would show its discovery key to strangers.
     const isAmongMembers = this.#init.settings.node.mode === 'cluster_only'
-    if (!isAmongMembers && (await this.#components.swarm?.isSecret(cid)) !== false) return
+    const isSecret = !isAmongMembers && (await this.#components.swarm?.isSecret(cid))
+    if (isSecret === undefined) throw new DpsError('UNAVAILABLE', PRIVACY_UNKNOWN)
+    if (isSecret) return
     for await (const provider of discovery.findProviders(cid, call)) {
       yield provider
       found++

@@ -65,7 +65,8 @@ import { providersOf, strangersOf } from './providers.js'
 const TICKETS_MAX = 32_768
 /** Number of peers that are remembered for each of them. */
 const TICKET_PEERS_MAX = 64
-const PRIVACY_UNKNOWN =
+/** Explains why no stranger was asked while `SwarmNetwork.isSecret` can't tell. */
+export const PRIVACY_UNKNOWN =
   "only the drive's own machines were asked, because too few of them are online to tell whether this CID is private. Turn them on, or use a ticket"
 /**
  * Time, in milliseconds, for which an unused fetch session stays open, so that the next call of the
