@@ -106,7 +106,7 @@ test('swarm repair: all publications of a lost holder are replaced in a row', as
 /** Starts a peer that stores nothing. It passes checks by fetching the chunks, until `isCaught`. */
 async function startImpostor(publisher: TestNode) {
   const { host } = await startHost()
-  const client = new ChunkClient({ streams: host, log })
+  const client = new ChunkClient({ peerId: host.peerId, streams: host, log })
   const impostor = { host, client, isCaught: false, hasAccepted: false, order: new Uint8Array() }
   const get = async (digest: Uint8Array) => {
     const block = await client.retrieve(publisher.peerId, cidOf('chunk', digest), MAX_CHUNK_BYTES)
