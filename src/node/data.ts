@@ -305,9 +305,9 @@ function copyKeeperOf(
   const content = {
     integrity,
     keepFrom: (peer, cid, pin, signal) => files().keepFrom(peer, cid, pin, { signal }),
-    pinAdd: ({ cid, publisher }, pin, signal) => {
+    pinAdd: ({ cid, peerIds }, pin, signal) => {
       // The CID in an order is no more secret than the one in a ticket.
-      swarm?.network.noteTicket(cid, [publisher])
+      swarm?.network.noteTicket(cid, peerIds)
       return files().pinAdd(cid, pin, { signal })
     },
   } satisfies Partial<CopyKeeperComponents>

@@ -118,13 +118,16 @@ test('named get: other commands read the newest version or refuse, until the nam
   expect(unknown.stderr).toContain('found no version of other: its publisher does not know it')
 
   await publisher.ok(['pin', 'rm', 'blog'])
-  const expectEnd = async (reader: typeof alone, why: string) => {
-    const { code, stderr } = await reader.run('get', ticket, '--force')
+  const expectEnd = async (reader: typeof alone, why: string, ended = ticket) => {
+    const { code, stderr } = await reader.run('get', ended, '--force')
     expect([code, stderr]).toEqual([4, expect.stringContaining(`blog has ended: ${why}`)])
   }
   for (const reader of [alone, withNode, own]) await expectEnd(reader, 'its publisher removed it')
-  await site.publish('--ttl', '1s')
-  await eventually('the end of the TTL', () => expectEnd(alone, 'it expired at').then(() => true))
+  const next = await site.publish('--ttl', '1s')
+  await eventually('the end of the TTL', () =>
+    expectEnd(alone, 'it expired at', next).then(() => true),
+  )
+  await expectEnd(alone, 'its publisher removed it')
 })
 
 /** Publishes a folder on a node that needs minutes to send it, and starts a download. */

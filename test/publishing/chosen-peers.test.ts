@@ -82,8 +82,8 @@ async function startWilling(swarm: KeeperSwarm, publisher: KeeperPeer) {
   return peer
 }
 
-async function moveName(peer: KeeperPeer, cid: CID, copies = 0) {
-  const wish = { label, cid, sizeBytes: 1_000, copies, ttlMs: 0 }
+async function moveName(peer: KeeperPeer, cid: CID, copies = 0, ttlMs = 0) {
+  const wish = { label, cid, sizeBytes: 1_000, copies, ttlMs }
   const pin = (claim: { by: string }) => peer.references.pin(cid, { claim })
   const named = await peer.keeper.names.publish(wish, pin)
   if (copies > 0) await peer.keeper.issue({ ...wish, label: joinLabel(named) })
@@ -174,6 +174,27 @@ describe('copies', () => {
     await eventually('the end', async () => !(await holder.pins(cid)))
   })
 
+  test.each(['has lost its copy', 'has been offline for a month'])(
+    'the holder of an order of 0.5.0 gets a copy again if it %s',
+    async (what) => {
+      const swarm = new KeeperSwarm(BRISK_MS)
+      const publisher = await swarm.add()
+      const holder = await startWilling(swarm, publisher)
+      const cid = await publisher.publish(1)
+      const old = publisher.orderOf(cid)!
+      expect(hasPeerList(old)).toBe(false)
+      const provenAtMs = Date.now() - (what === 'has lost its copy' ? 0 : ORDER_MS + DAY_MS)
+      await publisher.restart(new Map([[keyOf(old), rowOf(old, [[holder.peerId, provenAtMs]])]]))
+      if (what !== 'has lost its copy')
+        await eventually(
+          'it is forgotten',
+          () => publisher.keeper.describe(cid).holders.length === 0,
+        )
+      await connect(holder, publisher)
+      await untilPinned(holder, cid)
+    },
+  )
+
   test('a follower that would keep a copy is not offered one', async () => {
     const swarm = new KeeperSwarm(BRISK_MS)
     const publisher = await swarm.add()
@@ -229,6 +250,48 @@ describe('names', () => {
     expect((await moveName(other, await other.publish(0))).secret).not.toBe(named.secret)
     await publisher.restart(new Map())
     expect((await moveName(publisher, cid)).secret).toBe(named.secret)
+  })
+
+  test('the ticket of a name stays dead after `pin rm` or its TTL, even if the publisher is restored', async () => {
+    const swarm = new KeeperSwarm()
+    const publisher = await swarm.add()
+    const cid = await publisher.publish(0)
+    const volunteer = await startVolunteer(publisher)
+    const first = await moveName(publisher, cid)
+    await publisher.keeper.names.unpinAt(cid)
+    const second = await moveName(publisher, cid, 0, DAY_MS)
+    expect((await moveName(publisher, cid, 0, DAY_MS)).secret).toBe(second.secret)
+    swarm.aheadMs = 2 * DAY_MS
+    const next = await publisher.publish(0)
+    const third = await moveName(publisher, next)
+    expect(new Set([first, second, third].map(({ secret }) => secret)).size).toBe(3)
+    const known = new Map<string, CopyOrder | undefined>()
+    for (const named of [first, second]) {
+      const name = { publisher: publisher.peerId, label: joinLabel(named) }
+      const [order] = await volunteer.resolve(publisher, name)
+      expect(order!.cid).toEqual(cid)
+      known.set(name.label, order)
+    }
+
+    vi.spyOn(publisher.resolver, 'resolve').mockImplementation(async (name, options) => {
+      return { order: options?.known ?? known.get(name.label), publisher: 'current', peerIds: [] }
+    })
+    await publisher.restart(new Map())
+    expect((await moveName(publisher, next)).secret).toBe(third.secret)
+  })
+
+  test("a follower asks the ticket's peers for a version, and those that have shown its order", async () => {
+    const swarm = new KeeperSwarm()
+    const [publisher, follower] = [await swarm.add(), await swarm.add()]
+    await moveName(publisher, await publisher.publish(0))
+    const name = await publisher.nameOf(label)
+    const order = publisher.keeper.names.orderOf(name)
+    const found = { order, publisher: 'unreachable' as const, peerIds: ['witness'] }
+    vi.spyOn(follower.resolver, 'resolve').mockResolvedValue(found)
+    const limits = { sizeBytesMax: 0, maxEntries: 0, timeoutMs: 0 }
+    const peers = [{ peerId: 'holder', addrs: [] }]
+    await collect(follower.keeper.names.follow({ ...name, ...limits, peers, name: '' }))
+    expect(follower.sources).toEqual(new Set(['witness', 'holder', publisher.peerId]))
   })
 
   test('a name of 0.5.0 moves until it is ended, and its label then gets a secret', async () => {

@@ -100,7 +100,10 @@ export class KeeperSwarm {
           friends: () => [...friends],
           integrity,
           keepFrom: (from, cid, pin, signal) => files.keepFrom(from, cid, pin, { signal }),
-          pinAdd: ({ cid }, pin, signal) => files.pinAdd(cid, pin, { signal }),
+          pinAdd: ({ cid, peerIds }, pin, signal) => {
+            for (const each of peerIds) peer.sources.add(each)
+            return files.pinAdd(cid, pin, { signal })
+          },
         },
         { graceMs: this.#graceMs },
       )
@@ -124,6 +127,8 @@ export class KeeperSwarm {
       },
       keeper: undefined as unknown as CopyKeeper,
       rows: new Map<string, Uint8Array>(),
+      /** The peers that may be asked for the versions of names. */
+      sources: new Set<string>(),
       disks,
       integrity,
       connect: (other: { addr: string }) => host.connect(other.addr),
@@ -198,7 +203,7 @@ export class KeeperSwarm {
   }
 }
 
-/** Returns the secret that the node with this data directory gives a name. */
+/** Returns the secret that the node with this data directory gives the first name with a label. */
 export async function secretOf(dataDir: string, label: string): Promise<string> {
   const { privateKey } = await loadIdentity(join(dataDir, 'identity.key'))
   const signature = await privateKey.sign(Buffer.from(`dps-name-secret:${label}`))

@@ -208,7 +208,7 @@ test('an update that changes nothing does not count the versions again', async (
     ...other,
     ...{ book, store, quotaBytes: 0, clock: Date, log: silentLog, holder: {} as never },
     readers: { neededUntil: () => 0 },
-    pinAdd: (cid, pin) => other.files.pinAdd(cid, pin),
+    pinAdd: ({ cid }, pin) => other.files.pinAdd(cid, pin),
   })
   const follow = { sizeBytesMax: 1_500, peers: [], name: '' }
   for (let version = 1; version <= 2; version++) {

@@ -30,16 +30,9 @@ test('name plan: a move keeps the copies and the end, unless it has new ones', (
   expect(termsOfMove(previous, { ...wish, ttlMs: 5 }, time).expiresAtMs).toBe(1_005)
 })
 
-test('name plan: the same content is a new version only after the name has ended', () => {
+test('name plan: the same content is not a new version', () => {
   const same = { ...wish, cid: one! }
   expect(termsOfMove(previous, same, time)).toMatchObject({ version: 7, publishedAtMs: 400 })
-  for (const end of [
-    { isEnded: true, copies: 0 },
-    { expiresAtMs: 999, copies: 2 },
-  ]) {
-    const terms = termsOfMove({ ...previous, ...end }, same, time)
-    expect(terms).toMatchObject({ version: 8, copies: end.copies, isTtl: false })
-  }
 })
 
 test('name plan: the sequence rises even if the counter was lost or the clock was ahead', () => {

@@ -93,7 +93,7 @@ const untilAt = (peer: LocalPeer, cid: string) =>
 /** Starts a peer that calls nodes directly, and keeps nothing. */
 async function startStranger(publisher: LocalPeer) {
   const { host } = await startHost()
-  const chunks = new ChunkClient({ streams: host, log })
+  const chunks = new ChunkClient({ peerId: host.peerId, streams: host, log })
   const init = { protocol: '/dps/copies/1.0.0', maxBodyBytes: 0 }
   const calls = new CallClient({ streams: host, log }, init)
   for (const part of [chunks, calls]) {
@@ -234,7 +234,8 @@ test('names: followers pass on updates and the end, and cannot be rolled back', 
     expect(await stranger.isServed(follower, third.cid)).toBe(false)
     expect(await stranger.resolve(follower, old)).toMatchObject({ isEnded: true })
   }
-  await untilAt(far, (await publish(back)).cid)
+  await publish(back)
+  expect(await stranger.resolve(back)).toMatchObject({ isEnded: true })
 })
 
 test('names: a follower takes what another publisher has ended, and lists its own pin apart', async () => {

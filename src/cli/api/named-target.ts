@@ -133,14 +133,10 @@ export class NameReader {
       end === 'removed'
         ? 'its publisher removed it'
         : `it expired at ${localTime(order.expiresAtMs)}`
-    const again =
-      end === 'removed' && !this.#target.secret
-        ? 'ask it for a new ticket'
-        : 'the ticket will work again'
     const hint =
-      state === 'unreachable'
-        ? `the publisher could not be reached; if it publishes under this name again, ${again}`
-        : `if the publisher publishes under this name again, ${again}`
+      end === 'expired' && state === 'unreachable'
+        ? 'the publisher could not be reached; unless it has extended the name, ask it for a new ticket'
+        : 'ask the publisher for a new ticket'
     return new DpsError('NOT_FOUND', `${shown(this.#target.label)} has ended: ${why}`, { hint })
   }
 }

@@ -78,6 +78,17 @@ export class ChosenPeers {
     return isNamed || this.#others(order).includes(peerId)
   }
 
+  /**
+   * Returns the `namedPeers` that an order of this node should have now. An order of 0.5.0 gets the
+   * holders that the settings don't list, so that they stay chosen if they lose their copy.
+   */
+  namedPeersOf(order: Publication): Uint8Array | undefined {
+    if (hasPeerList(order) || order.copies === 0) return order.namedPeers
+    const friends = this.#components.friends()
+    const holders = [...new Set(this.#holders(order))].filter((id) => !friends.includes(id))
+    return holders.length > 0 ? peerListOf(order, holders.slice(0, LISTED_PEERS_MAX)) : undefined
+  }
+
   /** Returns the `otherPeers` that an order of this node should have now. */
   otherPeersOf(order: Publication): Uint8Array {
     // A withdrawal concerns the peers that were chosen for the copies, and no later friends.

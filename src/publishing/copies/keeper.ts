@@ -645,6 +645,8 @@ export class CopyKeeper implements Part {
     if (!(isOwn || isAllowed(publisher))) return
     if (!mayRenew && !this.#holder.isActive(record.order))
       return await this.#askPublisher(record, signal)
+    // The survey forgets a holder that has lost its copy.
+    if (isOwn) await this.#own.nameHolders(record.order)
     const survey = await this.#survey(record, signal, scope)
     // A node that was restored from a backup must first have a chance to learn of its own withdrawal.
     const isInformed = record.holders.size === 0 || survey.holders.length > 0

@@ -2,7 +2,6 @@
 import type { CID } from 'multiformats/cid'
 import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../base/index.js'
 import type { CopyOrder, OrderTerms } from './codec.js'
-import { endOfName } from './name-resolver.js'
 
 /** While the publisher is not connected, the pause between searches doubles within these bounds. */
 const SEARCH_MIN_MS = 5_000
@@ -25,9 +24,9 @@ export interface NameWish {
 export type NameTerms = Omit<OrderTerms, 'publisher' | 'sequence'>
 
 /**
- * Returns the terms with which a name moves. Unchanged content is not a new version. A name that has
- * ended starts again without its end, and without its copies only if they were withdrawn.
+ * Returns the terms with which a name moves. Unchanged content is not a new version.
  *
+ * @param previous the name's newest order, which must not have ended
  * @param time.orderMs lifetime of an order without a TTL
  */
 export function termsOfMove(
@@ -35,9 +34,8 @@ export function termsOfMove(
   { copies, ttlMs, ...wish }: Omit<NameWish, 'friends'>,
   { nowMs, orderMs }: { nowMs: number; orderMs: number },
 ): NameTerms {
-  const live = previous && endOfName(previous, nowMs) === undefined ? previous : undefined
-  const same = live?.cid.equals(wish.cid) ? live : undefined
-  const keptEndMs = ttlMs === undefined && live?.isTtl ? live.expiresAtMs : undefined
+  const same = previous?.cid.equals(wish.cid) ? previous : undefined
+  const keptEndMs = ttlMs === undefined && previous?.isTtl ? previous.expiresAtMs : undefined
   const endMs = ttlMs ? nowMs + ttlMs : keptEndMs
   return {
     ...wish,

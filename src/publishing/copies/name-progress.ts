@@ -4,6 +4,8 @@ import { childController, DpsError, SerialQueue } from '../../base/index.js'
 
 /** The state of one name in this run of the node. Its times are monotonic. */
 export class NameProgress {
+  /** The peers that had the newest order in the last search. */
+  shownBy: string[] = []
   /** Serialises the changes to the name's pins. */
   readonly queue = new SerialQueue()
   updateMs = 0

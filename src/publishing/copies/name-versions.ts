@@ -27,7 +27,7 @@ export interface NameVersionsComponents {
   references: Pick<References, 'pin' | 'pinOf' | 'endPin' | 'endedPins' | 'dropEnded'>
   /** Fetches and pins content as `pin add` does, which includes its privacy check. */
   pinAdd(
-    order: Pick<CopyOrder, 'cid' | 'publisher'>,
+    order: CopyOrder,
     pin: Partial<FetchPin> & { maxEntries?: number; timeoutMs?: number },
     signal: AbortSignal,
   ): AsyncIterable<FetchEvent>

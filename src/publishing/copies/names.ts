@@ -98,7 +98,13 @@ export interface FollowRequest extends PublicationName {
   timeoutMs: number
 }
 
-export interface KeptNamesComponents extends Omit<NameVersionsComponents, 'readers'> {
+export interface KeptNamesComponents extends Omit<NameVersionsComponents, 'readers' | 'pinAdd'> {
+  /** Fetches and pins a version. `peerIds` know the name, so they may be asked for its CID. */
+  pinAdd(
+    version: { cid: CID; peerIds: string[] },
+    pin: Parameters<NameVersionsComponents['pinAdd']>[1],
+    signal: AbortSignal,
+  ): ReturnType<NameVersionsComponents['pinAdd']>
   /** Undefined if this node runs without a network. It can then only end and list names. */
   swarm:
     | {
@@ -108,7 +114,7 @@ export interface KeptNamesComponents extends Omit<NameVersionsComponents, 'reade
       }
     | undefined
   calls: Pick<CallClient, 'call'> | undefined
-  own: Pick<OwnOrders, 'decide' | 'endOf' | 'admit' | 'secretOf' | 'concealEnd'>
+  own: Pick<OwnOrders, 'decide' | 'endOf' | 'admit' | 'secretAfter' | 'concealEnd'>
   chosen: Pick<ChosenPeers, 'includes'>
   /** Called with the record of the newest version whenever it may be new. */
   onVersion(record: OrderRecord): void
@@ -142,7 +148,12 @@ export class KeptNames {
       beginMs: Math.min(READERS.beginMs, graceMs),
       idleMs: Math.min(READERS.idleMs, graceMs),
     })
-    this.#versions = new NameVersions({ ...components, readers: this.#readers })
+    this.#versions = new NameVersions({
+      ...components,
+      readers: this.#readers,
+      pinAdd: (order, pin, signal) =>
+        components.pinAdd({ cid: order.cid, peerIds: this.#sourcesOf(order) }, pin, signal),
+    })
     this.#worker = new PacedWorker({ ...systemTime, log }, async () => this.#step(), {
       name: 'names',
       isBestEffort: true,
@@ -225,12 +236,14 @@ export class KeptNames {
   ): Promise<NameStatus> {
     const { book, peerId: publisher, clock } = this.#components
     checkNameLabel(wish.label)
-    return this.#running.run(options.signal, async (signal) => {
+    const move = async (signal: AbortSignal): Promise<NameStatus> => {
       const { name, found } = await this.#ownName(wish.label, signal)
-      return await this.#progressOf(name).interrupting(async () => {
+      const status = await this.#progressOf(name).interrupting(async () => {
         signal.throwIfAborted()
         const own = book.name(name)?.order
         const previous = (found?.order?.sequence ?? 0) > (own?.sequence ?? 0) ? found!.order : own
+        // The name may have ended while the peers were asked.
+        if (this.#hasEnded(previous)) return undefined
         const terms = termsOfMove(
           previous,
           { ...wish, label: name.label },
@@ -243,25 +256,36 @@ export class KeptNames {
         const isUnchanged = terms.version === previous?.version
         return { ...statusOf(record.order), ...splitLabel(name.label), isUnchanged }
       })
-    })
+      return status ?? (await move(signal))
+    }
+    return this.#running.run(options.signal, move)
   }
 
   /**
-   * Returns the name that a person on this node means by a label, and what other peers know of it. A
-   * name without a secret continues until it is removed, because its tickets must keep working.
+   * Returns the name that a person on this node means by a label, and what other peers know of it.
+   * Each name that has ended is followed by one with another secret, so that its tickets stay dead.
+   * A name without a secret comes first if there is one, because its tickets must keep working.
    */
   async #ownName(label: string, signal: AbortSignal) {
-    const { own, peerId: publisher } = this.#components
-    const guessable = { publisher, label }
-    const name = { publisher, label: joinLabel({ label, secret: await own.secretOf(label) }) }
-    const exists = (order: CopyOrder | undefined) => order !== undefined && !order.isEnded
-    if (exists(this.orderOf(guessable)) && !exists(this.orderOf(name))) {
-      const found = await this.#askFirst(guessable, signal)
-      // This node may have been restored from a backup that is older than the removal.
-      if (found?.order?.isEnded) await this.#adopt(found.order)
-      if (exists(this.orderOf(guessable))) return { name: guessable, found }
+    const { book, own, peerId: publisher } = this.#components
+    for (let name = { publisher, label }; ; ) {
+      const secret = await own.secretAfter(name.label)
+      const next = { publisher, label: joinLabel({ label, secret }) }
+      const known = this.orderOf(name)
+      const isPossible = known === undefined ? name.label !== label : !this.#hasEnded(known)
+      if (isPossible && this.orderOf(next) === undefined) {
+        const found = await this.#askFirst(name, signal)
+        const shown = found?.order
+        // This node may have been restored from a backup that is older than the end.
+        if (shown && this.#hasEnded(shown)) await own.admit(shown, () => book.putName(shown))
+        if (!this.#hasEnded(this.orderOf(name))) return { name, found }
+      }
+      name = next
     }
-    return { name, found: await this.#askFirst(name, signal) }
+  }
+
+  #hasEnded(order: CopyOrder | undefined): boolean {
+    return order !== undefined && endOfName(order, this.#components.clock.now()) !== undefined
   }
 
   /**
@@ -643,7 +667,7 @@ export class KeptNames {
     const progress = this.#progressOf(record.order)
     const isEnded = () => endOfName(record.order, clock.now()) !== undefined
     try {
-      // Only a follower waits for a name to start again.
+      // Only a follower waits for a name to start again, which a publisher of 0.5.0 allows.
       if (isEnded() && this.#isOld(record.order) && record.follow === undefined) return
       const found = (await this.#resolve(nameOf(record.order), { signal }))!
       await this.#adopt(found.order!)
@@ -677,7 +701,20 @@ export class KeptNames {
       ...(options.peers ?? record?.follow?.peers ?? []),
       ...others.map((peerId) => ({ peerId, addrs: [] })),
     ]
-    return await swarm?.resolver.resolve(name, { ...options, peers, known: record?.order })
+    const found = await swarm?.resolver.resolve(name, { ...options, peers, known: record?.order })
+    if (found?.order !== undefined) this.#progressOf(name).shownBy = found.peerIds
+    return found
+  }
+
+  /** Lists the peers that have shown a name's order, those of its ticket, and its publisher. */
+  #sourcesOf(order: CopyOrder): string[] {
+    const record = this.#components.book.name(order)
+    return [
+      ...((record && this.#gossip?.peersOf(record)) ?? []),
+      ...this.#progressOf(order).shownBy,
+      ...(record?.follow?.peers ?? []).map(({ peerId }) => peerId),
+      order.publisher,
+    ]
   }
 
   /** Starts passing updates between this node and those of the peers that it doesn't do so with yet. */

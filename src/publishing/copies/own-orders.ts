@@ -9,7 +9,7 @@ import { type Clock, DAY_MS, SerialQueue, splitLabel } from '../../base/index.js
 import { formatCid, sha256 } from '../../content/index.js'
 import type { Log } from '../../observability/index.js'
 import type { References } from '../../store/index.js'
-import { type ChosenPeers, type PeerLists, peerListOf } from './chosen-peers.js'
+import { type ChosenPeers, hasPeerList, peerListOf } from './chosen-peers.js'
 import { type CopyOrder, nameKey, nameOf, type OrderTerms, signOrder } from './codec.js'
 import { joinDecisions, knowsDecision } from './decisions.js'
 import { keptUntilMs, ORDER_MS } from './holder.js'
@@ -24,7 +24,7 @@ const SECRET_BYTES = 16
 
 export interface OwnOrdersComponents {
   book: OrderBook
-  chosen: Pick<ChosenPeers, 'otherPeersOf'>
+  chosen: Pick<ChosenPeers, 'namedPeersOf' | 'otherPeersOf'>
   references: Pick<References, 'pinOf'>
   /** Signs with this node's key. */
   sign(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>
@@ -54,11 +54,13 @@ export class OwnOrders {
   }
 
   /**
-   * Returns the secret of this node's name with a label. It is random to anyone without the node's
-   * key. It derives from that key, so that a publisher that was restored from a backup older than the
-   * name still finds it, and its tickets keep working. Ed25519 signatures are deterministic.
+   * Returns the secret of the name that follows one of this node's names. It is random to anyone
+   * without the node's key. It derives from that key, so that a publisher that was restored from a
+   * backup older than the name still finds it. Ed25519 signatures are deterministic.
+   *
+   * @param label the label of the earlier name with its secret, or the bare label for the first name
    */
-  async secretOf(label: string): Promise<string> {
+  async secretAfter(label: string): Promise<string> {
     const signature = await this.#components.sign(Buffer.from(`dps-name-secret:${label}`))
     return Buffer.from(sha256(signature)).toString('base64url', 0, SECRET_BYTES)
   }
@@ -74,10 +76,12 @@ export class OwnOrders {
       const sources = [terms, known, found, book.get({ cid: terms.cid, publisher })?.order]
       const decisionsMs = joinDecisions([nowMs, nowMs], ...sources.map((it) => it?.decisionsMs))
       const sequence = sequenceAfter(previous, nowMs)
-      const earlier: PeerLists = previous === undefined || previous.isEnded ? {} : previous
-      const namedPeers = friends?.length ? peerListOf(terms, friends) : earlier.namedPeers
+      const earlier = previous?.isEnded ? undefined : previous
+      const namedPeers = friends?.length
+        ? peerListOf(terms, friends)
+        : earlier && chosen.namedPeersOf(earlier)
       const next = { ...terms, publisher, sequence, decisionsMs, namedPeers }
-      const otherPeers = chosen.otherPeersOf({ ...next, otherPeers: earlier.otherPeers })
+      const otherPeers = chosen.otherPeersOf({ ...next, otherPeers: earlier?.otherPeers })
       const order = await this.#sign({ ...next, otherPeers }, nowMs)
       const record = await book.put(order, state)
       this.#reassertions.set(this.#recordOf(order)!, 0)
@@ -100,10 +104,24 @@ export class OwnOrders {
     const { book, chosen, clock } = this.#components
     if (order.copies === 0) return false
     const expiresAtMs = order.isTtl ? order.expiresAtMs : clock.now() + ORDER_MS
-    const otherPeers = chosen.otherPeersOf(order)
-    const isListed = Buffer.compare(otherPeers, order.otherPeers ?? new Uint8Array()) === 0
+    const namedPeers = chosen.namedPeersOf(order)
+    const otherPeers = chosen.otherPeersOf({ ...order, namedPeers })
+    const isListed =
+      Boolean(namedPeers?.length) === Boolean(order.namedPeers?.length) &&
+      Buffer.compare(otherPeers, order.otherPeers ?? new Uint8Array()) === 0
     if (isListed && Math.abs(expiresAtMs - order.expiresAtMs) <= RENEW_MS) return false
-    return await this.#amend(order, { expiresAtMs, otherPeers }, (next) => book.put(next))
+    return await this.#amend(order, { expiresAtMs, namedPeers, otherPeers }, (next) =>
+      book.put(next),
+    )
+  }
+
+  /** Lists the holders in an order of 0.5.0 without extending it. See `ChosenPeers.namedPeersOf`. */
+  async nameHolders(order: CopyOrder): Promise<void> {
+    const { book, chosen } = this.#components
+    const namedPeers = chosen.namedPeersOf(order)
+    if (hasPeerList(order) || namedPeers === undefined) return
+    const otherPeers = chosen.otherPeersOf({ ...order, namedPeers })
+    await this.#amend(order, { namedPeers, otherPeers }, (next) => book.put(next))
   }
 
   /**
