@@ -523,7 +523,7 @@ test('rpc: plain JSON needs nothing but a POST', async () => {
     })
   const answer = await post('Id', '{}')
   expect(answer.headers.get('content-type')).toBe('application/json')
-  expect(await answer.json()).toEqual({ ...IDENTITY, programLevel: 4, isClosed: false })
+  expect(await answer.json()).toEqual({ ...IDENTITY, programLevel: 5, isClosed: false })
   const failure = await post('Provide', JSON.stringify({ cid: SOME_CID_TEXT }))
   expect([failure.status, await failure.json()]).toMatchObject([
     400,

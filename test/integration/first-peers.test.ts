@@ -93,7 +93,7 @@ describe.skipIf(!canMakeLan())('first peers', () => {
       const output = await ok(`dps-node --background --data-dir ${dataDir} --bootstrap ${FIRST}`)
       const [peers, api] = await portsOf(dataDir)
       expect(output).toContain(`${peers} for peers instead of 4101, and ${api} for the drive`)
-      expect(output).toMatch(/^Peer \w+ \(.*\) connected/m)
+      expect(output).toMatch(/^Peer \w+ connected/m)
     }
     const before = await portsOf('~/b')
     await ok('dps-node stop; dps-node stop --data-dir ~/b')

@@ -51,7 +51,7 @@ async function isLoggedIn({ node }: LocalPeer, session: Session | undefined): Pr
   return (await fetch(`${node.api.url}/v1/session`, { headers: { ...session } })).ok
 }
 
-async function tokenOf(peer: LocalPeer, user: string): Promise<{ id: string; secret: string }> {
+async function tokenOf(peer: LocalPeer, user: string, paths?: string[]) {
   const { url } = peer.node.api
   const headers = {
     ...(await logIn(peer, user)),
@@ -61,7 +61,7 @@ async function tokenOf(peer: LocalPeer, user: string): Promise<{ id: string; sec
   const response = await fetch(`${url}/dps.api.v1.AccessService/CreateToken`, {
     method: 'POST',
     headers,
-    body: '{}',
+    body: JSON.stringify({ paths }),
   })
   const { token, secret } = (await response.json()) as { token: { id: string }; secret: string }
   return { id: token.id, secret }
@@ -172,7 +172,7 @@ test('a lost node is locked out, even by a member that was offline, and a second
   const stolen = await w.client.access.createToken({ role: 'admin' })
   await a.client.access.listUsers({})
   await clientOf(a, stolen.secret).access.setUser({ name: 'cousin', isNew: true, password })
-  const ofFriend = await tokenOf(a, 'friend')
+  const ofFriend = await tokenOf(a, 'friend', ['/'])
   const [throughW, throughA] = [await tokenOf(w, 'mira'), await tokenOf(a, 'mira')]
   const [session, sessionAway] = [await logIn(b, 'mira'), await logIn(away, 'mira')]
   await makePublic(a, 'site')

@@ -110,7 +110,9 @@ describe('copies', () => {
     const { secret } = await moveName(publisher, version, 3)
     const tellHolders = publisher.keeper.watchWithdrawal(withdrawn)
     await publisher.withdraw(withdrawn)
-    expect(await tellHolders({})).toMatchObject({ stoppedHolders: [holder.peerId] })
+    // `late` is chosen too, and has a copy already if the DHT has connected it.
+    const { stoppedHolders } = await tellHolders({})
+    expect(stoppedHolders.filter((peerId) => peerId !== late.peerId)).toEqual([holder.peerId])
 
     await publisher.leave()
     await connect(late, holder)

@@ -184,8 +184,8 @@ async function connectS3(
   const key = await createKey(context, { path, readOnly, showPast }).catch((cause) => {
     const { code, message, reason } = toDpsError(cause)
     if (options.path !== undefined || reason !== 'OLDER_MEMBERS') throw cause
-    const command = `dps-node connect ${program}${readOnly ? ' --read-only' : ''} --show-past`
-    const hint = `update the members that cluster status lists; until then, let the key see earlier versions in ${path}: ${command}`
+    const words = `${program}${readOnly ? ' --read-only' : ''}`
+    const hint = `update the members that cluster status lists; until then, let the key see earlier versions in ${path}: dps-node connect ${words} --show-past`
     throw new DpsError(code, message, { cause, reason, hint })
   })
   const prefix = withoutTrailingSlash(path ?? '/').replace(/^(s3:\/)?\//, '')

@@ -25,15 +25,15 @@ export async function refuseUnsavedSettings(context: CommandContext): Promise<vo
   if (unsaved.length === 0) return
   const isVariable = (key: string) => sources.get(key) === 'env'
   const names = unsaved.map((key) => (isVariable(key) ? envNameOf(key) : `the flag for ${key}`))
-  const commands = unsaved.map((key) => {
+  const steps = unsaved.map((key) => {
     const text = isVariable(key) ? io.env[envNameOf(key)]! : String(settingValue(settings, key))
     const word = hideIfSecret(key, text) === HIDDEN ? 'SECRET' : shellWord(text)
-    return `dps-node config set ${key} ${word}`
+    return `save ${key}: dps-node config set ${key} ${word}`
   })
-  if (!hasDataDir(settings.dataDir)) commands.unshift('dps-node init')
+  if (!hasDataDir(settings.dataDir)) steps.unshift('create the data directory: dps-node init')
   throw new DpsError(
     'FAILED_PRECONDITION',
     `the service would run without ${names.join(', ')}, because it reads only config.toml`,
-    { hint: `save the settings first: ${commands.join(' && ')}` },
+    { hint: `first ${steps.join('; then ')}` },
   )
 }

@@ -131,7 +131,7 @@ export class Policies {
    *
    * @throws INVALID_ARGUMENT if `checkPolicy` rejects it, NOT_FOUND if its vault doesn't exist
    * @throws FAILED_PRECONDITION if there are too few nodes or zones for it, or if its vault covers
-   *   only some folders. Without `force`, also if files that use it would lose redundancy
+   *   only some folders. Without `force`, a loss of redundancy causes it too
    * @throws RESOURCE_EXHAUSTED if it would keep more files local than the nodes can ever hold,
    *   or if there is not enough space to convert the files that use it
    */
@@ -368,7 +368,7 @@ export class Policies {
   /**
    * Removes a policy that is no longer in use.
    * @throws FAILED_PRECONDITION if files still use the policy. The error lists some of their paths.
-   *   Without `force`, also if resetting a built-in policy would cost files their redundancy
+   *   Without `force`, it is thrown too if resetting a built-in policy would reduce redundancy
    */
   async remove(name: string, { force, ...options }: ReductionOptions = {}): Promise<void> {
     const { metadata } = this.#components

@@ -12,7 +12,7 @@ export const NOT_IN_A_VAULT = {
   uploads: 'unfinished uploads, open files and their locks',
   logins: 'passwords, passkeys and logins',
   tokens: 'tokens, share links and paired devices',
-  s3Access: 'S3 keys and public access to buckets',
+  s3Access: 'S3 keys, and public access to files, folders and buckets',
   stars: 'stars',
   audit: 'the audit log',
   historyProtection: 'the history lock and the history key',

@@ -1,20 +1,18 @@
 // @module-tag slow
 /** Credentials and password resets while the node or another member still runs 0.5.0. */
 import { expect, test, vi } from 'vitest'
+import * as service from '../../../src/gateway/api/access-service.js'
 import { encodeCommand } from '../../../src/metadata/commands/table.js'
 import { MetadataClient } from '../../../src/metadata/index.js'
 import { cli } from '../../cli/support.js'
 import { startPeer } from '../../support/nodes.js'
 import { cleanUp } from '../../support/temp.js'
 
-const node = vi.hoisted(() => ({ isOld: false }))
-
-// An old node revokes tokens only on request, and doesn't know the newer fields of its responses.
-vi.mock('../../../src/gateway/api/access-service.js', async (original) => {
-  const actual = await original<typeof import('../../../src/gateway/api/access-service.js')>()
-  const accessService: typeof actual.accessService = (...args) => {
-    const methods = actual.accessService(...args)
-    if (!node.isOld) return methods
+/** An old node revokes tokens only on request, and doesn't know the newer fields of its responses. */
+function imitateOldNode() {
+  const { accessService } = service
+  const spy = vi.spyOn(service, 'accessService').mockImplementation((...args) => {
+    const methods = accessService(...args)
     const [whoAmI, setUser] = [methods.whoAmI.run, methods.setUser.run]
     methods.whoAmI.run = async (...call) => ({
       ...(await whoAmI(...call)),
@@ -25,12 +23,12 @@ vi.mock('../../../src/gateway/api/access-service.js', async (original) => {
       revoked: [],
     })
     return methods
-  }
-  return { ...actual, accessService }
-})
+  })
+  cleanUp(() => spy.mockRestore())
+}
 
 async function drive(isOld: boolean) {
-  node.isOld = isOld
+  if (isOld) imitateOldNode()
   const { client, dataDir } = await startPeer('home')
   const run = (argv: string) => cli(['--data-dir', dataDir, ...argv.split(' ')])
   await run('user add mira')
