@@ -2,9 +2,11 @@
 import { expect, test, vi } from 'vitest'
 import { cidOf, digestOf, discoveryKey, sha256 } from '../../src/content/index.js'
 import type { FoundProvider } from '../../src/exchange/index.js'
-import { proofOf } from '../../src/exchange/proofs.js'
+import * as proofs from '../../src/exchange/proofs.js'
+import { cleanUp } from '../support/temp.js'
 import { chunksOf, session, swarm, type TestChunk } from './support.js'
 
+const { proofOf } = proofs
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 
 test('proofs: the discovery key and both proofs have the bytes that formats.md specifies', () => {
@@ -62,4 +64,18 @@ test('proofs: a peer that has one chunk of a file learns no other digest', async
   const timesAsked = () => find.mock.calls.filter(([, cid]) => cid.equals(secret.cid)).length
   await expect.poll(timesAsked, { timeout: 30_000 }).toBeGreaterThan(1)
   expect(retrieve.mock.calls.map(([, cid]) => cid)).toEqual([common.cid])
+})
+
+test.each([
+  ['request', /does not have the chunk/],
+  ['reply', /could not prove/],
+])('proofs: find fails if the proof of the %s was made for another peer', async (wrong, error) => {
+  const { client, peers } = await swarm(1)
+  const [chunk] = chunksOf(1, 1000)
+  peers[0].store.addAll([chunk])
+  const spy = vi.spyOn(proofs, 'proofOf').mockImplementation((secret, side, ends) => {
+    return proofOf(secret, side, side === wrong ? { ...ends, caller: 'another' } : ends)
+  })
+  cleanUp(() => spy.mockRestore())
+  await expect(client.find(peers[0].peerId, chunk.cid)).rejects.toThrow(error)
 })
