@@ -6,7 +6,12 @@ import { describe, expect, test, vi } from 'vitest'
 import { DpsError } from '../../src/base/index.js'
 import { cidOfBytes, formatCid } from '../../src/content/index.js'
 import { type PutEvent, Quotas } from '../../src/drive/index.js'
-import { type CommandOf, closeTransactions, contentsPlacedOn } from '../../src/metadata/index.js'
+import {
+  type CommandOf,
+  closeTransactions,
+  contentsPlacedOn,
+  ROOT_DIRECTORY,
+} from '../../src/metadata/index.js'
 import type { Lease } from '../../src/store/index.js'
 import { NamespaceState } from '../metadata/namespace-support.js'
 import { collect, pieces, tempFolder } from '../support/files.js'
@@ -619,6 +624,25 @@ describe('namespace: removing', () => {
     expect(await told()).toEqual({ announced: [cid], forgotten: [] })
     await node.namespace.remove('/open')
     expect(await told()).toEqual({ announced: [], forgotten: [cid] })
+  })
+
+  test.each([
+    ['public', 'default'],
+    ['default', 'public'],
+  ])('a policy that changes from %s to %s while the put is recorded holds', async (was, policy) => {
+    const metadata = new SoloMetadata()
+    const node = await (await NamespaceWorld.create(metadata)).start()
+    await node.placementSync.settled()
+    const place = node.references.place.bind(node.references)
+    vi.spyOn(node.references, 'place').mockImplementationOnce(async (...args) => {
+      const file = { directoryId: ROOT_DIRECTORY, names: ['a'] }
+      await metadata.execute({ type: 'applyPolicy', place: file, policy })
+      return place(...args)
+    })
+    await put(node, '/a', 'one', { policy: was })
+    await node.placementSync.settled()
+    const { cid } = await node.namespace.stat('/a')
+    expect(await node.references.isPublicRoot(cid!)).toBe(policy === 'public')
   })
 
   test("removing a pin doesn't stop a public path from being announced", async () => {

@@ -83,7 +83,7 @@ export class PlacedContents {
     const changed = cids.filter((cid, i) => {
       const was = placements[i]
       if (was === undefined) return false
-      return was.isPublic !== isPublic(view, cid) || was.isSegment !== isSegment(view, cid)
+      return roleOf(view, cid) !== (was.isPublic ? 'public' : was.isSegment ? 'segment' : 'file')
     })
     await this.record(view, changed)
     return wereWritten
@@ -137,13 +137,11 @@ export class PlacedContents {
 
   /** Records placements as public or private according to `view`, without checking the disk. */
   async record(view: View, cids: readonly CID[], options: RecordOptions = {}): Promise<void> {
-    const publicOnes = new Set(cids.filter((cid) => isPublic(view, cid)))
-    await this.#recordAs([...publicOnes], { ...options, isPublic: true })
-    const others = cids.filter((cid) => !publicOnes.has(cid))
-    const segments = new Set(others.filter((cid) => isSegment(view, cid)))
-    await this.#recordAs([...segments], { ...options, isPublic: false, isSegment: true })
-    const files = others.filter((cid) => !segments.has(cid))
-    await this.#recordAs(files, { ...options, isPublic: false })
+    const roles = cids.map((cid) => roleOf(view, cid))
+    const those = (role: Role) => cids.filter((_, at) => roles[at] === role)
+    await this.#recordAs(those('public'), { ...options, isPublic: true })
+    await this.#recordAs(those('segment'), { ...options, isPublic: false, isSegment: true })
+    await this.#recordAs(those('file'), { ...options, isPublic: false })
   }
 
   /**
@@ -194,6 +192,10 @@ export class PlacedContents {
   }
 }
 
-function isSegment(view: View, cid: CID): boolean {
-  return isOnlySegment(contentOf(view, cid.bytes))
+type Role = 'public' | 'segment' | 'file'
+
+/** Returns how an object is recorded: as public, as a mere segment of a file, or as a private file. */
+export function roleOf(view: View, cid: CID): Role {
+  if (isPublic(view, cid)) return 'public'
+  return isOnlySegment(contentOf(view, cid.bytes)) ? 'segment' : 'file'
 }

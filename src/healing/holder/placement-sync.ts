@@ -40,7 +40,6 @@ import {
   contentsPlacedOn,
   type Getter,
   isPlacedOn,
-  isPublic,
   type MetadataClient,
   namespaceTotals,
   PlacementChanges,
@@ -57,6 +56,7 @@ import {
   type AddedListener,
   PlacedContents,
   type PlacedContentsComponents,
+  roleOf,
 } from './placed-contents.js'
 import { PlacementCheck } from './placement-check.js'
 
@@ -310,16 +310,15 @@ export class PlacementSync implements Part, LocalPlacements {
     index: number,
     isComplete: boolean,
   ): Promise<void> {
-    const { metadata } = this.#components
-    const before = await metadata.read({ stale: true })
-    await this.#placed.record(before, cids, { ...(lease && { lease }), isComplete })
-    const view = await metadata.read({ stale: true })
+    const view = await this.#components.metadata.read({ stale: true })
+    // The view is live, so a policy that changes during the write shows in it afterwards.
+    const recorded = cids.map((cid) => roleOf(view, cid))
+    await this.#placed.record(view, cids, { ...(lease && { lease }), isComplete })
     // No second check is needed if the state is still the same now, because any later change is
     // reported separately.
-    for (const cid of cids) {
+    for (const [at, cid] of cids.entries()) {
       const isPlaced = isPlacedOn(view, this.#peerId, cid.bytes)
-      const isSame = isPublic(view, cid) === isPublic(before, cid)
-      if (isPlaced && isSame) this.#changes.deleteContent(cid.bytes)
+      if (isPlaced && roleOf(view, cid) === recorded[at]) this.#changes.deleteContent(cid.bytes)
       // The placement has changed since the commit. That change may have been processed before the
       // object was recorded here, so it is processed again.
       else if (view.appliedIndex >= index) this.#changes.addContent(cid.bytes)
