@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { DpsError } from '../../src/base/index.js'
+import { DpsError, PacedWorker } from '../../src/base/index.js'
 import {
   contentOf,
   copiesCount,
@@ -129,8 +129,9 @@ test('the holder of a slice does not close a transaction that the commit has clo
   expect(metadata.commands.at(-1)).toMatchObject({ type: 'put', closes: true })
 })
 
-test('a holder records the bundles of a slow import together', async () => {
+test('a holder records the bundles of a slow import together, but ends public access at once', async () => {
   const { node } = await holder()
+  await putBytes(node, '/open', randomBytes(10, 99), { policy: 'public' })
   const place = vi.spyOn(node.references, 'place')
   const turns = async () => {
     for (let n = 0; n < 200; n++) await new Promise(setImmediate)
@@ -145,6 +146,12 @@ test('a holder records the bundles of a slow import together', async () => {
     }
   }
   expect(place.mock.calls.length).toBeLessThan(15)
+
+  const wakeWithin = vi.spyOn(PacedWorker.prototype, 'wakeWithin')
+  onTestFinished(() => wakeWithin.mockRestore())
+  await node.namespace.remove('/open')
+  const at = wakeWithin.mock.contexts.findIndex(({ serviceId }) => serviceId === 'placement-sync')
+  expect(wakeWithin.mock.calls[at]).toEqual([100])
 })
 
 test('a few tiny files get full copies', async () => {

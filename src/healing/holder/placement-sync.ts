@@ -43,6 +43,7 @@ import {
   type MetadataClient,
   namespaceTotals,
   PlacementChanges,
+  PREFIX,
   readCluster,
   transactionOf,
   transactions,
@@ -401,6 +402,8 @@ export class PlacementSync implements Part, LocalPlacements {
       this.#position.invalidate()
     } else {
       this.#changes.add(keys, state)
+      // The end of public access must not wait for a stream of other changes.
+      if (keys.some((key) => key.startsWith(PREFIX.publicFiles))) this.#streamEndMs = 0
       if (!this.#compare) this.#position.observe(state)
     }
     if (!this.#isIdle() || this.#position.isBehind) this.#wakeSoon()
