@@ -107,8 +107,8 @@ export function shards(
 
 /**
  * Returns the numbers, from 1, of the shards that a plain `.ci/run` runs. They are evenly spaced,
- * so that each run has tests of several kinds, and any five successive commits together run all
- * shard numbers.
+ * so that each run has tests of several kinds, and all shard numbers are due within any five
+ * successive commits. Each shard comes first in turn, because a slow machine omits the last ones.
  *
  * @param {number} commits how many commits lead to the one under test
  */
@@ -117,7 +117,7 @@ export function dueShards(commits, all = shards()) {
   const fitting = Math.floor(BUDGET_SECONDS / average)
   const count = Math.min(all.length, Math.max(Math.ceil(all.length / 5), fitting))
   const numberOf = (at) => ((commits + Math.floor((at * all.length) / count)) % all.length) + 1
-  return Array.from({ length: count }, (_, at) => numberOf(at)).sort((a, b) => a - b)
+  return Array.from({ length: count }, (_, at) => numberOf(at))
 }
 
 if (process.argv[1]?.endsWith('test-plan.mjs')) {

@@ -102,6 +102,9 @@ test.for([
       const runs = [0, 1, 2, 3, 4].map((later) => dueShards(commit + later, all))
       expect(new Set(runs[0]).size).toBe(due)
       expect(new Set(runs.flat())).toEqual(new Set(all.map((_, at) => at + 1)))
+      expect(new Set(all.map((_, later) => dueShards(commit + later, all)[0])).size).toBe(
+        all.length,
+      )
     }
   },
 )
