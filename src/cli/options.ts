@@ -185,6 +185,9 @@ function badArgument(flag: string, text: string, accepts: string): Error {
   return usageError(`invalid value for ${flag}: ${JSON.stringify(text)}`, `accepted: ${accepts}`)
 }
 
+/** The description of `--yes` for the commands that may reduce redundancy. */
+export const YES = "don't ask for confirmation if existing files lose redundancy"
+
 /** Adds the options that control which credentials are revoked when a node is removed. */
 export function removalOptions(command: Command): Command {
   return command

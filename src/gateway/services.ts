@@ -264,7 +264,7 @@ export type S3KeyControl = Pick<S3Keys, 'create' | 'list' | 'remove' | 'find'>
 /** Returns how many additional bytes of files the cluster can store thanks to this node. */
 export type AddedSpace = (call?: CallOptions) => Promise<number | undefined>
 export type BalanceControl = Pick<Balancer, 'status' | 'run'>
-export type DrainControl = Pick<Drains, 'drain' | 'undrain' | 'checkWitness'>
+export type DrainControl = Pick<Drains, 'drain' | 'undrain' | 'checkKind' | 'checkRemoval'>
 export interface DiskControl {
   list(call?: CallOptions): Promise<DiskStatus[]>
   /** Returns the connections to the members of the protected disks. */

@@ -471,6 +471,17 @@ describe('the last copies of files', () => {
     expect((await read(other, '/film')).equals(film)).toBe(true)
   })
 
+  test('cluster remove and leave ask before files lose a copy', async () => {
+    const [first, second] = (await startPeers(2)) as [LocalPeer, LocalPeer]
+    await first.client.put(randomBytes(10, 1), '/a')
+    const cli = ({ dataDir }: LocalPeer, ...words: string[]) =>
+      runCli(['--data-dir', dataDir, 'cluster', ...words])
+    const refusal = { code: 1, stderr: expect.stringMatching(/no redundancy: \/a\n.*--yes/) }
+    expect(await cli(first, 'remove', 'n1')).toMatchObject(refusal)
+    expect(await cli(second, 'leave')).toMatchObject(refusal)
+    expect((await cli(second, 'leave', '--yes')).code).toBe(0)
+  })
+
   test('repair ls lists a lost bucket object by its S3 name, and give-up removes it', async () => {
     const [other, holder] = (await startPeers(2)) as [LocalPeer, LocalPeer]
     await holder.client.durability.applyPolicy({ path: '/', policy: '1-copies' })

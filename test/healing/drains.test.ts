@@ -76,7 +76,8 @@ test('drain: lists the files that would lose redundancy, unless it is forced', a
     message: expect.stringContaining('no redundancy: /film'),
   }
   await expect(start()).rejects.toMatchObject(refusal)
-  await expect(drains.checkWitness('a')).rejects.toMatchObject(refusal)
+  await expect(drains.checkKind('a', 'witness')).rejects.toMatchObject(refusal)
+  await expect(drains.checkKind('a', 'part-time')).rejects.toMatchObject(refusal)
   expect((await start(true)).value).toMatchObject({ leftBytes: 60 * MIB })
 })
 
@@ -87,16 +88,43 @@ test.for([
   expect((await clusterWith(peerIds, policy).start()).value).toMatchObject({ isEmpty: false })
 })
 
+test('a machine that is off loses redundancy as a witness, but not by its removal', async () => {
+  const { copies, drains, start } = clusterWith('abc', 'default')
+  copies.lose('a')
+  await expect(drains.checkKind('a', 'witness')).rejects.toThrow('only 1 machine or disk instead')
+  await expect(drains.checkRemoval(['a'])).resolves.toBeUndefined()
+  expect((await start()).value).toMatchObject({ isEmpty: false })
+})
+
+test('a removal without a drain lists only the files that are on the machine', async () => {
+  const { copies, drains } = clusterWith('ab', 'default')
+  copies.set('c')
+  copies.put('note', MIB, 'b')
+  await expect(drains.checkRemoval(['a'])).rejects.toThrow(/1 file .* no redundancy: \/film$/)
+  await expect(drains.checkRemoval(['c'])).resolves.toBeUndefined()
+})
+
+test('giving up a spare lists its files, even while it is off', async () => {
+  const { copies, drains, start } = clusterWith('ab', 'default')
+  copies.set('a', { kind: 'part-time', answers: false })
+  for (const change of [
+    start,
+    () => drains.checkRemoval(['a']),
+    () => drains.checkKind('a', 'witness'),
+  ])
+    await expect(change()).rejects.toThrow('no redundancy: /film')
+})
+
 test('drain: does not begin on the only machine', async () => {
   await expect(clusterWith('a', 'default').start(true)).rejects.toThrow('no other node can store')
 })
 
 test('drain: names the coded files whose full copies would not fit', async () => {
-  const { copies, start } = clusterWith('abc', '2+1')
+  const { copies, drains, start } = clusterWith('abc', '2+1')
   for (const peerId of 'bc') copies.set(peerId, { freeBytes: 10 * MIB, usedBytes: 30 * MIB })
-  await expect(start()).rejects.toThrow(
-    /need 40.0 MiB more .* 2\+1, so \/film would need full copies/,
-  )
+  const refusal = /need 40.0 MiB more .* 2\+1, so \/film would need full copies/
+  await expect(start()).rejects.toThrow(refusal)
+  await expect(drains.checkKind('a', 'witness')).rejects.toThrow(refusal)
 })
 
 test('a drain that makes no progress is a problem, which says why', () => {

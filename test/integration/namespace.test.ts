@@ -267,7 +267,7 @@ test('namespace: a removed node keeps its files until it is told to free them', 
   const source = tempDir('dps-source-')
   const expected = await writeRandomFile(`${source}/data`, 3 * MIB, seed + 2)
   await second!.ok(['put', `${source}/data`, '/data'])
-  await first!.ok(['cluster', 'remove', second!.peerId])
+  await first!.ok(['cluster', 'remove', second!.peerId, '--yes'])
   await eventually('the node knows that it was removed', async () => {
     const { stderr } = await second!.run(['cluster', 'leave'])
     return stderr.includes('gc --former')

@@ -279,7 +279,7 @@ describe.skipIf(!hasLoopDisks())('protected disks', { timeout: TIMEOUT_MS }, () 
     expect(stderr).not.toContain('this machine is a spare')
     expect(stderr).toContain('node set desktop --part-time')
     await untilStatus(desktop, /^The drive can tolerate the loss of 1 disk[\s\S]*Health +ok\n/)
-    await desktop.ok(['node', 'set', 'desktop', '--part-time'])
+    await desktop.ok(['node', 'set', 'desktop', '--part-time', '--yes'])
     await untilStatus(
       server,
       /^The drive can tolerate the loss of 1 disk. desktop keeps a spare copy, complete/,

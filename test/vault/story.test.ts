@@ -246,7 +246,7 @@ test('any member can query the writer, and a node that leaves gets no key for ne
   await home.put({ a: 'one' })
   await home.add()
   const other = new Home(peers[0]!, home)
-  await new Home(peers[2]!).ok('cluster leave')
+  await new Home(peers[2]!).ok('cluster leave --yes')
   await other.put({ b: 'two' })
   const before = home.objects('packs')
   await other.ok('vault run')

@@ -35,7 +35,7 @@ import {
   shown,
   someOf,
 } from '../output/format.js'
-import { confirmLoss, firstLine, isAccepted, isConfirmed } from '../questions.js'
+import { askingIfReduced, confirmLoss, firstLine, isAccepted, isConfirmed } from '../questions.js'
 import { availabilityOf } from './availability.js'
 import { nodeKindOf } from './durability.js'
 import { howToMoveFiles, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
@@ -337,12 +337,14 @@ async function noteAvailability(
 
 /**
  * Runs `cluster leave`: removes this node from its cluster and turns it into a single-node cluster.
- * Asks for confirmation if the node has the only copies of some files.
+ * Asks for confirmation if files would lose redundancy, or their only copies.
  */
 export const clusterLeave: CliCommand = async (context, _, options) => {
   const { client } = await context.running()
   const leave = (force: boolean) => client.cluster.leave({ force }, longCall(context))
-  let answer = await leave(options.force === true)
+  let answer = await askingIfReduced(context, options, ({ force }) =>
+    leave(force || options.force === true),
+  )
   warnOfFolderVaults(context, 'this node', answer.folderVaults)
   if (!answer.left) {
     const files = count(answer.onlyCopies, 'file')
@@ -406,7 +408,7 @@ function change(
 
 /** Runs `cluster remove`: removes a member without draining its files first. */
 export const clusterRemove: CliCommand = (context, [peer], options) =>
-  removeMember(context, String(peer), removalChoices(options))
+  removeMember(context, String(peer), removalChoices(options), { yes: options.yes === true })
 
 /**
  * Runs `cluster recover`: forms a new single-node cluster from this node's state after the quorum

@@ -167,8 +167,9 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
       hint: 'to leave the cluster, run: dps-node cluster leave',
     })
   }
+  const yes = options.yes === true || choices.force
   let hasBegunDrain = false
-  const peer = await askingIfReduced(context, { yes: options.yes || choices.force }, (choice) =>
+  const peer = await askingIfReduced(context, { yes }, (choice) =>
     drain(context, { node, ...choice }, ({ wasDraining }) => {
       hasBegunDrain = !wasDraining
     }).catch(async (error) => {
@@ -183,7 +184,7 @@ export const nodeRemove: CliCommand = async (context, [given], options) => {
       return node
     }),
   )
-  await removeMember(context, peer, choices, { namesVaults: false }).catch(async (error) => {
+  await removeMember(context, peer, choices, { namesVaults: false, yes }).catch(async (error) => {
     // The node remains a member, so cancel the drain. Otherwise files would end up with one copy
     // fewer.
     if (hasBegunDrain && toDpsError(error).code === 'FAILED_PRECONDITION')

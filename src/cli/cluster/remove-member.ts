@@ -10,7 +10,7 @@ import { displayName } from '../api/node-names.js'
 import { incompleteStreamError } from '../api/unfinished.js'
 import { usageError } from '../output/errors.js'
 import { count, grouped, shown } from '../output/format.js'
-import { confirmLoss, isConfirmed, isInteractive } from '../questions.js'
+import { askingIfReduced, confirmLoss, isConfirmed, isInteractive } from '../questions.js'
 import { printAuthorities } from './authority.js'
 import { howToMoveFiles, vaultsField, warnOfFolderVaults } from './folder-vaults.js'
 
@@ -51,12 +51,13 @@ export async function planRemoval(
  *
  * @param options.namesVaults whether to warn about the member's folder vaults; false if the caller
  *   has already done so
+ * @param options.yes accepts that files lose redundancy
  */
 export async function removeMember(
   context: CommandContext,
   peer: string,
   choices: RemovalChoices,
-  { namesVaults = !choices.lost } = {},
+  { namesVaults = !choices.lost, yes = false } = {},
 ): Promise<undefined> {
   const plan = await planRemoval(context, peer, choices)
   printCredentials(context, 'revoke', plan.revoked)
@@ -67,7 +68,9 @@ export async function removeMember(
   const force = choices.force || plan.onlyCopies > 0
   // The removal may revoke the caller's own token, so it must be the last call.
   const status = choices.lost ? await client.cluster.clusterStatus({}, call) : undefined
-  const removal = await client.cluster.remove({ peer, ...choices, force }, call)
+  const removal = await askingIfReduced(context, { yes }, (choice) =>
+    client.cluster.remove({ peer, ...choices, force: force || choice.force }, call),
+  )
   const { peerId, role, onlyCopies, revoked, kept } = removal
   const planned = new Set(plan.revoked.map(({ id }) => id))
   printCredentials(

@@ -1,6 +1,6 @@
 /** Defines the `cluster` subcommands. */
 
-import { durationArgument, nodeKindOptions, removalOptions, wholeNumber } from '../options.js'
+import { durationArgument, nodeKindOptions, removalOptions, wholeNumber, YES } from '../options.js'
 import type { Build } from './build.js'
 
 /**
@@ -85,10 +85,12 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
       'leave',
       'leave the cluster and run as a single node again; local pins and chunks are kept',
       'cluster leave',
-    ).option(
-      '--force',
-      'leave even if this node has the only copy of some files, or the cluster has no leader',
-    ),
+    )
+      .option(
+        '--force',
+        'leave even if this node has the only copy of some files, or the cluster has no leader',
+      )
+      .option('--yes', YES),
     async () => (await clusters()).clusterLeave,
   )
   act(
@@ -112,7 +114,9 @@ export function addClusterCommands({ act, leaf, group }: Build): void {
         'remove a member immediately, without moving its files first; you normally want "node remove" instead',
         'cluster remove 12D3KooWJ7',
       ),
-    ).option('--force', "don't ask for confirmation"),
+    )
+      .option('--force', "don't ask for confirmation")
+      .option('--yes', YES),
     async () => (await clusters()).clusterRemove,
   )
   act(

@@ -8,11 +8,10 @@ import {
   sizeArgument,
   versionOption,
   wholeNumber,
+  YES,
 } from '../options.js'
 import type { Build } from './build.js'
 import { withStore } from './vault.js'
-
-const YES = "don't ask for confirmation if existing files lose redundancy"
 
 /**
  * Registers the commands that manage redundancy and storage: `policy`, `node`, `scrub`, `disk`,

@@ -9,6 +9,7 @@ import type {
   AddedSpace,
   AuthorityControl,
   ClusterControl,
+  DrainControl,
   RecoveryControl,
   RelayControl,
   RollbackControl,
@@ -20,6 +21,7 @@ import { noPaths, type ServiceMethods } from './methods.js'
 
 export interface ClusterServiceComponents {
   cluster: ClusterControl
+  drains: Pick<DrainControl, 'checkRemoval'>
   problems: Pick<ProblemList, 'current'>
   rollbacks: Pick<RollbackControl, 'record'>
   recovery: RecoveryControl
@@ -40,6 +42,7 @@ export interface ClusterServiceComponents {
 export function clusterService(
   {
     cluster,
+    drains,
     problems,
     rollbacks,
     recovery,
@@ -125,7 +128,11 @@ export function clusterService(
     },
     leave: {
       verb: 'manage',
-      run: ({ force }, call) => cluster.leave({ force, ...outliving(call).options }),
+      run({ force }, call) {
+        const { options } = outliving(call)
+        const check = (peerIds: readonly string[]) => drains.checkRemoval(peerIds, options)
+        return cluster.leave({ force, check, ...options })
+      },
     },
     onlyCopies: { verb: 'read', run: (_, { options }) => cluster.onlyCopies(options) },
     promote: { verb: 'manage', run: ({ peer }, { options }) => cluster.promote(peer, options) },
@@ -141,7 +148,10 @@ export function clusterService(
           )
         }
         const revocation = lost ? 'everything' : keepAccess ? 'invitations' : 'owner'
-        const removal = await cluster.remove(peer, { force, dryRun, revocation, ...options })
+        // The copies on a lost machine are already gone.
+        const check = (peerIds: readonly string[]) =>
+          drains.checkRemoval(lost ? [] : peerIds, options)
+        const removal = await cluster.remove(peer, { force, dryRun, revocation, check, ...options })
         if (!lost || dryRun) return removal
         // Drop the caller's credential, because the removal has already checked it and may have
         // revoked it.

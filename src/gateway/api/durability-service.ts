@@ -161,7 +161,7 @@ export function durabilityService(
     setNode: {
       verb: 'manage',
       async run({ node, kind, capacityBytes, name, zone, force }, { options }) {
-        if (kind === 'witness') await drains.checkWitness(node, { ...options, force })
+        if (kind !== '') await drains.checkKind(node, kind, { ...options, force })
         const changes = {
           ...(kind !== '' && { kind }),
           ...(capacityBytes !== undefined && { capacityBytes }),

@@ -11,6 +11,7 @@ import {
   DEFAULT_POLICY,
   extentsPlacedOn,
   folderVaultsOf,
+  type NodeKind,
   overflowVaultOf,
   placeOf,
   policiesOf,
@@ -24,7 +25,7 @@ import { type BacklogInput, drainObstacle, leftOn, shortfallToDrain } from './ba
 import { filesAt } from './held-back.js'
 import { type CopyMember, stayingMembers } from './members.js'
 import type { ExtentOverview } from './overview.js'
-import { checkDriveRedundancy, type ReductionOptions } from './reductions.js'
+import { checkDriveRedundancy, checkDroppedCopies, type ReductionOptions } from './reductions.js'
 
 export interface DrainsComponents {
   metadata: StateClient
@@ -127,7 +128,12 @@ export class Drains {
     if (draining && !wasDraining) {
       this.#checkOthers(view, node, peerIds)
       await this.#checkSpace(view, node, peerIds, options)
-      await this.#checkRedundancy(view, peerIds, { ...options, force })
+      // The copies of a dead machine are already missing.
+      const isDead = peerIds.every((each) => {
+        const { kind, answers } = this.#components.copyMembers().get(each) ?? {}
+        return !answers && kind !== 'part-time'
+      })
+      if (!isDead) await this.#checkEmptied(view, peerIds, { ...options, force })
     }
     for (const { peerId, incarnation } of records)
       await metadata.execute({ type: 'drainNode', peerId, incarnation, draining }, options)
@@ -135,14 +141,38 @@ export class Drains {
   }
 
   /**
-   * Checks that a node can hand its files to the others without costing them redundancy. Use it
-   * before the node becomes a witness, which empties it like a drain.
+   * Checks that a node can become a spare, whose copies don't count, or a witness, which is emptied
+   * as in a drain.
+   *
+   * @throws FAILED_PRECONDITION with the reason REDUCES_REDUNDANCY, unless `force` is set
+   * @throws RESOURCE_EXHAUSTED if the files of a new witness don't fit on the other nodes
+   */
+  async checkKind(node: string, kind: NodeKind, options: ReductionOptions = {}): Promise<void> {
+    if (kind === 'full-time') return
+    const view = await this.#components.metadata.read(options)
+    const peerIds = [this.#components.members.resolve(node).peerId]
+    if (kind === 'part-time') {
+      const effect = 'a spare may be off, so this no longer counts its copies of'
+      return this.#checkFewerNodes(view, peerIds, options, effect)
+    }
+    await this.#checkSpace(view, node, peerIds, options)
+    await this.#checkEmptied(view, peerIds, options)
+  }
+
+  /**
+   * Checks that members can be removed without a drain. The copies of a full-time machine that is
+   * offline count as missing already, but those of a spare don't.
    *
    * @throws FAILED_PRECONDITION with the reason REDUCES_REDUNDANCY, unless `force` is set
    */
-  async checkWitness(node: string, options: ReductionOptions = {}): Promise<void> {
+  async checkRemoval(peerIds: readonly string[], options: ReductionOptions = {}): Promise<void> {
     const view = await this.#components.metadata.read(options)
-    await this.#checkRedundancy(view, [this.#components.members.resolve(node).peerId], options)
+    const counted = [...this.#components.copyMembers().values()].flatMap(
+      ({ peerId, kind, answers }) => (answers || kind === 'part-time' ? peerId : []),
+    )
+    const dropped = peerIds.filter((peerId) => counted.includes(peerId))
+    const holds = await Promise.all(dropped.map((peerId) => holdsExtents(view, peerId, options)))
+    if (holds.includes(true)) await checkDroppedCopies(view, { counted, dropped }, options)
   }
 
   #checkOthers(view: View, node: string, peerIds: readonly string[]): void {
@@ -162,15 +192,23 @@ export class Drains {
     )
   }
 
-  async #checkRedundancy(
+  #checkEmptied(view: View, peerIds: readonly string[], options: ReductionOptions): Promise<void> {
+    // No other node replaces the copies of a spare.
+    return this.#components.copyMembers().get(peerIds[0]!)?.kind === 'part-time'
+      ? this.checkRemoval(peerIds, options)
+      : this.#checkFewerNodes(view, peerIds, options)
+  }
+
+  async #checkFewerNodes(
     view: View,
     peerIds: readonly string[],
     options: ReductionOptions,
+    effect?: string,
   ): Promise<void> {
     const staying = stayingMembers(this.#components.copyMembers())
     const leaving = staying.filter(({ peerId }) => peerIds.includes(peerId))
-    // The copies of a dead machine are already missing, and the last machine can't be emptied.
-    if (leaving.every(({ answers }) => !answers) || leaving.length === staying.length) return
+    // The last machine can't be emptied.
+    if (leaving.length === staying.length) return
     const policyOf = policiesOf(view)
     const before = { policyOf, nodes: staying.length }
     const after = { policyOf, nodes: staying.length - leaving.length }
@@ -179,7 +217,11 @@ export class Drains {
       DEFAULT_POLICY,
       ...this.#backlog(view).groups.flatMap((each) => each.policies),
     ]
-    await checkDriveRedundancy(view, { policies, before, after }, options)
+    await checkDriveRedundancy(
+      view,
+      { policies, before, after, ...(effect && { effect }) },
+      options,
+    )
   }
 
   async #checkSpace(

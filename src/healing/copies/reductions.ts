@@ -6,6 +6,8 @@ import { type AbortOptions, DpsError, humanBytes, plural } from '../../base/inde
 import { cidOfBytes, formatCid } from '../../content/index.js'
 import {
   clusterPins,
+  copiesCount,
+  type FileId,
   failuresToleratedOn,
   KeptFiles,
   type PolicyLookup,
@@ -32,9 +34,18 @@ export interface Protection {
   nodes: number
 }
 
+/** A change of policies or members. */
+interface Change {
+  before: Protection
+  after: Protection
+  /** The beginning of the message, which continues with the number of files. */
+  effect?: string
+}
+
 /** A file or pin, with the name of its policy. */
 interface StoredFile {
   path: string
+  fileId: FileId
   sizeBytes: number
   wanted: string
 }
@@ -48,49 +59,86 @@ interface StoredFile {
  */
 export async function checkDriveRedundancy(
   view: View,
-  { policies, ...change }: { policies: readonly string[]; before: Protection; after: Protection },
+  { policies, ...change }: Change & { policies: readonly string[] },
   options: ReductionOptions,
 ): Promise<void> {
   if (policies.every((name) => reductionOf(plainPolicy(name), change) === undefined)) return
-  async function* current() {
-    yield* filesAt(view, '/', options)
-    for await (const { fileId, sizeBytes, policy } of clusterPins(view, options))
-      yield { path: formatCid(cidOfBytes(fileId)), sizeBytes, wanted: policy }
+  await checkRedundancy(currentFiles(view, options), change, options)
+  await checkRedundancy(earlierVersions(view, options), change, options)
+}
+
+/**
+ * Like {@link checkDriveRedundancy}, for a change that gives up the copies on some members without
+ * replacing them first. It leaves files that would become unreadable to the check of a removal.
+ *
+ * @param members.counted the peer ids of all members whose copies are usable
+ */
+export async function checkDroppedCopies(
+  view: View,
+  { counted, dropped }: { counted: readonly string[]; dropped: readonly string[] },
+  options: ReductionOptions,
+): Promise<void> {
+  const remaining = counted.filter((peerId) => !dropped.includes(peerId))
+  const reductionOfFile = ({ fileId }: StoredFile) => {
+    const failuresOn = (peerIds: readonly string[]) =>
+      copiesCount(view, fileId, (peerId) => peerIds.includes(peerId)) - 1
+    const [from, to] = [failuresOn(counted), failuresOn(remaining)]
+    return to >= 0 && to < from ? { from, to } : undefined
   }
-  async function* earlier() {
-    for await (const page of (await KeptFiles.read(view, options)).all()) {
-      for (const { kind, path, sizeBytes, entry } of page)
-        if (kind !== 'file')
-          yield { path: `${path} (earlier version)`, sizeBytes, wanted: entry.policy }
-    }
+  await checkFiles(currentFiles(view, options), reductionOfFile, options)
+  await checkFiles(earlierVersions(view, options), reductionOfFile, options)
+}
+
+async function* currentFiles(view: View, options: AbortOptions): AsyncGenerator<StoredFile> {
+  yield* filesAt(view, '/', options)
+  for await (const { fileId, sizeBytes, policy } of clusterPins(view, options))
+    yield { path: formatCid(cidOfBytes(fileId)), fileId, sizeBytes, wanted: policy }
+}
+
+async function* earlierVersions(view: View, options: AbortOptions): AsyncGenerator<StoredFile> {
+  for await (const page of (await KeptFiles.read(view, options)).all()) {
+    for (const { kind, path, fileId, sizeBytes, entry } of page)
+      if (kind !== 'file')
+        yield { path: `${path} (earlier version)`, fileId, sizeBytes, wanted: entry.policy }
   }
-  await checkRedundancy(current(), change, options)
-  await checkRedundancy(earlier(), change, options)
 }
 
 /** Like {@link checkDriveRedundancy}, for the given files. */
-export async function checkRedundancy(
-  files: AsyncIterable<StoredFile>,
-  change: { before: Protection; after: Protection },
+export function checkRedundancy(
+  files: AsyncIterable<StoredFile> | Iterable<StoredFile>,
+  change: Change,
+  options: ReductionOptions,
+): Promise<void> {
+  const known = new Map<string, Reduction | undefined>()
+  const reductionOfFile = ({ wanted }: StoredFile) => {
+    if (!known.has(wanted)) known.set(wanted, reductionOf(wanted, change))
+    return known.get(wanted)
+  }
+  return checkFiles(files, reductionOfFile, options, change.effect)
+}
+
+async function checkFiles(
+  files: AsyncIterable<StoredFile> | Iterable<StoredFile>,
+  reductionOfFile: (file: StoredFile) => Reduction | undefined,
   { force }: ReductionOptions,
+  effect = 'this removes copies of',
 ): Promise<void> {
   if (force) return
   const paths: string[] = []
   let [count, bytes] = [0, 0]
   let worst: Reduction | undefined
-  const known = new Map<string, Reduction | undefined>()
-  for await (const { path, sizeBytes, wanted } of files) {
-    if (!known.has(wanted)) known.set(wanted, reductionOf(wanted, change))
-    const reduction = known.get(wanted)
+  let isMixed = false
+  for await (const file of files) {
+    const reduction = reductionOfFile(file)
     if (reduction === undefined) continue
+    isMixed ||= worst !== undefined && reduction.to !== worst.to
     if (worst === undefined || reduction.to < worst.to) worst = reduction
-    if (paths.length < LISTED_MAX) paths.push(path)
-    bytes += sizeBytes
+    if (paths.length < LISTED_MAX) paths.push(file.path)
+    bytes += file.sizeBytes
     if (++count === COUNTED_MAX) break
   }
   if (worst === undefined) return
   const atLeast = count === COUNTED_MAX ? 'at least ' : ''
-  const isMixed = [...known.values()].some((each) => each && each.to !== worst.to)
   const result =
     worst.to === 0
       ? 'would have no redundancy'
@@ -99,7 +147,7 @@ export async function checkRedundancy(
   const more = count > paths.length ? ` and ${atLeast}${count - paths.length} more` : ''
   throw new DpsError(
     'FAILED_PRECONDITION',
-    `this removes copies of ${atLeast}${plural(count, 'file')} (${humanBytes(bytes)}), ${which} ${result}: ${paths.join(', ')}${more}`,
+    `${effect} ${atLeast}${plural(count, 'file')} (${humanBytes(bytes)}), ${which} ${result}: ${paths.join(', ')}${more}`,
     { reason: 'REDUCES_REDUNDANCY', hint: 'to continue anyway, repeat the call with `force`' },
   )
 }
@@ -111,10 +159,7 @@ interface Reduction {
 }
 
 /** Returns how a change weakens the files with a policy, or undefined if it doesn't. */
-export function reductionOf(
-  name: string,
-  { before, after }: { before: Protection; after: Protection },
-): Reduction | undefined {
+export function reductionOf(name: string, { before, after }: Change): Reduction | undefined {
   const from = failuresToleratedOn(before.nodes, before.policyOf(name))
   const to = failuresToleratedOn(after.nodes, after.policyOf(name))
   return to < from ? { from, to } : undefined

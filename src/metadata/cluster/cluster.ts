@@ -83,7 +83,7 @@ import { ClusterMembership, type ClusterMembershipComponents } from './membershi
 import { inspectMembership, liveMembership, type MembershipFacts } from './membership-facts.js'
 import { type MembershipInit, membershipWorker } from './membership-worker.js'
 import { measureCluster } from './metrics.js'
-import { ClusterMoves, type JoinOptions, type MovesComponents } from './moves.js'
+import { ClusterMoves, type JoinOptions, type LeaveOptions, type MovesComponents } from './moves.js'
 import { EXAMPLES, type OnlyCopies, onlyCopiesOf } from './only-copies.js'
 import { planRevocation, type RevocationPlan } from './revocation-plan.js'
 import { revocationWorker } from './revocation-worker.js'
@@ -137,7 +137,7 @@ export interface ClusterInit extends MembershipInit {
   disk?: DiskOfMachine | undefined
 }
 
-export interface RemovalOptions extends AbortOptions {
+export interface RemovalOptions extends LeaveOptions {
   /** Removes the member even if some files become unreadable as a result. */
   force?: boolean
   /** Only reports what the removal would do, without changing anything. */
@@ -544,9 +544,7 @@ export class Cluster implements Part {
    * Leaves the cluster (see `ClusterMoves.leave`). The result also lists the credentials that the
    * cluster revokes as a consequence.
    */
-  async leave(
-    options: AbortOptions & { force?: boolean } = {},
-  ): Promise<LeaveOutcome & { revoked: ListedCredential[] }> {
+  async leave(options: LeaveOptions = {}): Promise<LeaveOutcome & { revoked: ListedCredential[] }> {
     const { replica, leader } = this.#membership
     const own = { peerId: this.#init.peerId, revocation: 'owner' } as const
     // Without a leader, the cluster never learns that this node has left, so it revokes nothing.
@@ -679,7 +677,7 @@ export class Cluster implements Part {
    */
   async remove(
     peer: string,
-    { force = false, dryRun = false, revocation = 'owner', ...options }: RemovalOptions = {},
+    { force = false, dryRun = false, revocation = 'owner', check, ...options }: RemovalOptions = {},
   ): Promise<Removal> {
     this.#memberNeeded()
     const record = await (revocation === 'everything'
@@ -734,6 +732,7 @@ export class Cluster implements Part {
         },
       )
     }
+    if (!force) await check?.([peerId, ...diskIds])
     // Seal the metadata first, so that the history contains the state from before the removal.
     await this.metadata.execute(newSeal(), options).catch((err) => {
       options.signal?.throwIfAborted()

@@ -90,6 +90,13 @@ export interface MovesInit {
   disk?: DiskOfMachine | undefined
 }
 
+/** Options for leaving a cluster. */
+export interface LeaveOptions extends AbortOptions {
+  force?: boolean
+  /** Runs just before the members are removed, unless `force` is set. It throws to prevent that. */
+  check?(peerIds: readonly string[]): Promise<void>
+}
+
 /** Options for joining a cluster. */
 export interface JoinOptions extends Pick<NodeChanges, 'kind' | 'capacityBytes'> {
   /** The folder into which the node's own files are imported. */
@@ -470,11 +477,11 @@ export class ClusterMoves {
    *   cluster has no leader to approve it. Without `force`, the node stays, and the outcome or the
    *   error gives the reason
    */
-  leave(options: AbortOptions & { force?: boolean } = {}): Promise<LeaveOutcome> {
+  leave(options: LeaveOptions = {}): Promise<LeaveOutcome> {
     return this.#alone('leave', () => this.#leave(options))
   }
 
-  async #leave(options: AbortOptions & { force?: boolean }): Promise<LeaveOutcome> {
+  async #leave({ check, ...options }: LeaveOptions): Promise<LeaveOutcome> {
     const { membership, log } = this.#components
     const { current, lineage } = membership
     const leftClusterId = current.clusterId
@@ -507,6 +514,7 @@ export class ClusterMoves {
           return { left: false, clusterId: '', leftClusterId, keptAside: '', onlyCopies, examples }
         }
       }
+      if (isLed && options.force !== true) await check?.([own])
       if (isLed) await this.#retire(others, options)
       else if (options.force !== true) throw noLeaderToLeave()
     }

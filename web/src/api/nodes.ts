@@ -31,7 +31,7 @@ export function onlyCopiesOn(peer: string, options: Options) {
 /**
  * Removes a node from the cluster.
  *
- * @param force removes the node even if some files become unreadable as a result
+ * @param force removes the node even if some files become unreadable or lose redundancy
  */
 export async function removeNode(peer: string, force: boolean): Promise<void> {
   await call('ClusterService/Remove', { peer, force })

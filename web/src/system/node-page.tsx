@@ -188,7 +188,10 @@ function RemovalQuestion({ node, onClose }: Pick<RemovalProps, 'node' | 'onClose
   const remove = () => {
     onClose()
     location.hash = '#system/nodes'
-    removeNode(node.peerId, onlyCopies > 0).then(() => showToast(`${name} was removed`), report)
+    changeAsking(
+      (force) => removeNode(node.peerId, force || onlyCopies > 0),
+      () => showToast(`${name} was removed`),
+    )
   }
   const harmless =
     node.placedBytes > 0
