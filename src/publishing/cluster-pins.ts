@@ -5,7 +5,7 @@
 import type { CID } from 'multiformats/cid'
 import { type AbortOptions, DpsError } from '../base/index.js'
 import { cidOfBytes, formatCid } from '../content/index.js'
-import type { PlacementSync } from '../healing/index.js'
+import { checkRedundancy, type PlacementSync } from '../healing/index.js'
 import type { Notice } from '../ingest/index.js'
 import {
   type CallerOptions,
@@ -13,6 +13,7 @@ import {
   clusterPins,
   copiesCount,
   isPrivate,
+  policiesOf,
   policyOf,
   type StateClient,
   type View,
@@ -41,6 +42,8 @@ type PinAddParameters = Parameters<FilesService['pinAdd']>
 
 export interface ClusterPinOptions extends Omit<NonNullable<PinAddParameters[1]>, 'ttlMs'> {
   policy: string
+  /** Replaces the policy of an existing pin even with a weaker one. */
+  force?: boolean
 }
 
 export interface ClusterPinInfo extends PinInfo {
@@ -60,16 +63,19 @@ export class ClusterPins {
    * has for it. On failure, the existing pins are left unchanged.
    *
    * @throws NOT_FOUND if the policy doesn't exist, or if no peer has the content
-   * @throws FAILED_PRECONDITION if the CID is a folder and the policy uses erasure coding
+   * @throws FAILED_PRECONDITION if the CID is a folder and the policy uses erasure coding, or if
+   *   an existing pin would lose redundancy and `force` is not set
    */
   async *add(
     cid: CID,
-    { policy, ...options }: ClusterPinOptions,
+    { policy, force, ...options }: ClusterPinOptions,
     call: PinAddParameters[2] = {},
   ): AsyncGenerator<FetchEvent> {
     const { metadata, files, references } = this.#components
     const { signal = new AbortController().signal } = call
-    const wanted = copiesOfPut(await metadata.read({ signal }), policy)
+    const view = await metadata.read({ signal })
+    const wanted = copiesOfPut(view, policy)
+    if (!force) await this.#checkNotWeaker(view, cid, policy)
     const wasPinned = (await references.pinOf(cid)) !== undefined
     let summary: FetchSummary | undefined
     // Pin the content on this node first, so that its chunks can't be garbage collected.
@@ -90,6 +96,16 @@ export class ClusterPins {
     // The cluster doesn't serve what also has a private path, so then the local pin has to.
     if (!isPrivate(await metadata.read({ signal }), cid)) await files.pinRemove(cid)
     yield summary
+  }
+
+  async #checkNotWeaker(view: View, cid: CID, policy: string): Promise<void> {
+    const pin = clusterPinOf(view, cid.bytes)
+    if (pin === undefined) return
+    const nodes = this.#components.writes.nodes().filter(({ isCounted }) => isCounted).length
+    const before = { nodes, policyOf: policiesOf(view) }
+    const after = { nodes, policyOf: () => policyOf(view, policy) }
+    const file = { ...pin, path: formatCid(cid), fileId: cid.bytes, wanted: pin.policy }
+    await checkRedundancy([file], { before, after }, {})
   }
 
   /**

@@ -84,6 +84,17 @@ test('pin add: another policy replaces the first one', async () => {
   ])
 })
 
+test('pin add: a weaker policy replaces the first one only if it is forced', async () => {
+  const { node } = await clusterOfThree()
+  const cid = await publish(node, 'file')
+  await collect(node.pins.add(cid, { policy: '3-copies' }))
+  const weaken = (force: boolean) => collect(node.pins.add(cid, { policy: '1-copies', force }))
+  await expect(weaken(false)).rejects.toMatchObject({ reason: 'REDUCES_REDUNDANCY' })
+  expect(await node.pins.policyOf(cid)).toBe('3-copies')
+  await weaken(true)
+  expect(await node.pins.policyOf(cid)).toBe('1-copies')
+})
+
 test('pin add: a pin is unchanged if the policy is unknown or cannot store a folder', async () => {
   const { node } = await clusterOfThree()
   const folder = await publish(node, 'folder')

@@ -26,7 +26,7 @@ import type {
 } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
 import { isClusterPath } from '../../client/index.js'
-import type { CliCommand, CommandContext } from '../api/context.js'
+import type { CliCommand, CommandContext, Options } from '../api/context.js'
 import { introducePublisher } from '../api/fetching.js'
 import { memberNames } from '../api/node-names.js'
 import { canonicalCid, parseAnyTarget, parseTarget, type Target } from '../api/target.js'
@@ -37,7 +37,7 @@ import { shapeJson, shapeRows, statJson, statScreen } from '../namespace/stat.js
 import { EXIT_PARTIAL, tilde, usageError } from '../output/errors.js'
 import { count, humanBytes, localMinute, shown } from '../output/format.js'
 import { skippedField, warnOfSkipped } from '../output/skipped-disks.js'
-import { confirmLoss } from '../questions.js'
+import { askingIfReduced, confirmLoss } from '../questions.js'
 import { listChunks } from './chunks.js'
 import { keepFolder, listKeptFolders, releaseFolder } from './kept-folders.js'
 import {
@@ -224,7 +224,7 @@ export const pinAdd: CliCommand = async (context, [given], options) => {
     policy: (options.policy as string | undefined) ?? '',
   }
   for (const cid of cids) {
-    const summary = await pinContent(context, cid, pin)
+    const summary = await pinContent(context, cid, pin, options)
     if (context.json) context.value({ event: 'pinned', ...summary })
     else context.line(`pinned ${cid}`)
   }
@@ -242,16 +242,15 @@ export async function pinContent(
   context: CommandContext,
   cid: string,
   pin: Pick<Init<PinAddRequest>, 'name' | 'ttlMs' | 'policy' | 'follow'>,
+  options: Options = {},
 ): Promise<FetchResult> {
   const { client } = await context.node()
   const { timeoutMs, maxEntries } = context.settings.get
   const { progressHz, signal } = context
   const request = { ...pin, cid, timeoutMs, maxEntries, progressHz }
-  const events = client.content.pinAdd(request, { signal })
-  return followFetch(
-    context,
-    events,
-    `pinning ${shown(pin.follow?.label ?? `${cid.slice(0, 12)}…`)}`,
+  const label = `pinning ${shown(pin.follow?.label ?? `${cid.slice(0, 12)}…`)}`
+  return askingIfReduced(context, options, (choice) =>
+    followFetch(context, client.content.pinAdd({ ...request, ...choice }, { signal }), label),
   )
 }
 

@@ -154,7 +154,7 @@ export const publish: CliCommand = async (context, [given], options) => {
   await publishRun()
   if (policy !== undefined && !isBundled) {
     for (const { cid, name } of report.roots) {
-      await pinContent(context, cid, { name: wire.name || name, policy })
+      await pinContent(context, cid, { name: wire.name || name, policy }, options)
     }
   }
   if (options.ipfs === true) {
@@ -164,12 +164,11 @@ export const publish: CliCommand = async (context, [given], options) => {
   const bundle = isBundled ? report.bundle(name) : undefined
   if (bundle !== undefined) {
     const whole = { name: bundle.name, replicate: settings.replicate, noPin: !settings.pin }
-    const options = { ...wire, ...whole, ...naming }
-    const request = { entries: bundle.entries, options }
+    const request = { entries: bundle.entries, options: { ...wire, ...whole, ...naming } }
     const call = { signal: context.signal }
     await report.follow(connection.client.content.publishDirectory(request, call))
     if (policy !== undefined)
-      await pinContent(context, report.roots.at(-1)!.cid, { name: bundle.name, policy })
+      await pinContent(context, report.roots.at(-1)!.cid, { name: bundle.name, policy }, options)
   }
   if (publisher !== undefined) {
     await report.printTickets(publisher, { name, isBundled, isNeeded: naming !== undefined })

@@ -9,6 +9,7 @@ import {
   SettingOption,
   sizeArgument,
   wholeNumber,
+  YES,
 } from '../options.js'
 import { repeated } from './access.js'
 import type { Build } from './build.js'
@@ -93,6 +94,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
         new SettingOption('--no-pin', 'publish.pin', "don't pin the content, so gc may delete it"),
       )
       .option('--policy <name>', CARE)
+      .option('--yes', YES)
       .option('--name <name>', 'name for the ticket and the pin (default: the file name)')
       .option(
         '--as <label>',
@@ -223,6 +225,7 @@ export function addContentCommands({ program, act, leaf, group }: Build): void {
       'pin add /photos',
     )
       .option('--policy <name>', CARE)
+      .option('--yes', YES)
       .option('--name <name>', 'name of the pin')
       .option(
         '--max-size <size>',

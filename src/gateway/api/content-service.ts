@@ -180,7 +180,7 @@ export function contentService(
     pinAdd: {
       // Anyone can read pinned content.
       verb: 'manage',
-      run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy, follow }, call) {
+      run({ cid, name, ttlMs, timeoutMs, progressHz, maxEntries, policy, follow, force }, call) {
         if (follow !== undefined) {
           if (cid !== '' || policy !== '' || ttlMs > 0)
             throw new DpsError('INVALID_ARGUMENT', 'follow: it excludes cid, policy and ttl_ms')
@@ -202,7 +202,7 @@ export function contentService(
         const events =
           policy === ''
             ? files.pinAdd(root, pin, call.options)
-            : pins.add(root, { ...pin, policy }, call.options)
+            : pins.add(root, { ...pin, policy, ...(force && { force }) }, call.options)
         return map(throttleProgress(events, progressHz), eventToWire)
       },
     },
