@@ -61,6 +61,7 @@ export {
   copiesOn,
   copiesWanted,
   DEFAULT_COPIES,
+  describingName,
   EXTENT_BYTES,
   EXTENTS,
   type ExtentCoding,

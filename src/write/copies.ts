@@ -47,7 +47,12 @@ import { blockLoader, loadedRuns, type UnloadedBlock, withOwnBytes } from './blo
 import type { ExtentLease, ExtentLeases } from './extent-leases.js'
 import type { ChosenHolder, HolderChoice } from './holder-choice.js'
 import { HolderLink } from './holder-link.js'
-import { reserveShareOf, type WantedCopies } from './wanted-copies.js'
+import {
+  drainedError,
+  redundantCopies,
+  reserveShareOf,
+  type WantedCopies,
+} from './wanted-copies.js'
 
 /**
  * Base time, in milliseconds, for which a slow holder may delay a put before it is dropped. A tenth
@@ -282,7 +287,9 @@ export class Copies {
   ): Promise<SpareCopy | undefined> {
     return this.#repeated.run(async () => {
       const { signal } = this.init
-      const peerId = this.components.holderChoice.spare(this.#unfit([...holders, ...tried]))
+      const peerId = this.components.holderChoice.spare(this.#unfit([...holders, ...tried]), {
+        mayBeFull: true,
+      })
       if (peerId === undefined) return undefined
       const link = this.#linkTo({ peerId, isUsed: true })
       const copy = new ExtentCopies(this, [link], lease, { isOwn: false })
@@ -571,6 +578,12 @@ export class ExtentCopies {
     return this.#full ?? this.#links.find((link) => link.failure !== undefined)
   }
 
+  get #failedIds(): string[] {
+    return [...this.#links, ...this.#spares].flatMap(({ peerId, failure }) =>
+      failure ? peerId : [],
+    )
+  }
+
   get #full(): HolderLink | undefined {
     return [...this.#links, ...this.#spares].find(({ isFull }) => isFull)
   }
@@ -734,16 +747,11 @@ export class ExtentCopies {
 
   /** Throws if a lack of space or a drain has left the extent without the redundancy it should have. */
   #checkRedundant(): void {
-    const { wanted } = this.#write.init
-    const copiesMin = Math.min(2, wanted.copies, wanted.copiesMin)
+    const copiesMin = redundantCopies(this.#write.init.wanted)
     if (this.copies >= copiesMin) return
     if (this.#full !== undefined) throw this.#tooFewHolders()
-    const drained = this.#write.components.holderChoice.drainPreventing(copiesMin)
-    if (drained === undefined) return
-    const message = `the file was not stored, because it would have no redundancy while ${drained} is drained`
-    throw new DpsError('UNAVAILABLE', message, {
-      hint: 'end the drain with "node undrain", or finish it with "node remove"; see: dps-node node ls',
-    })
+    const drained = this.#write.components.holderChoice.drainPreventing(copiesMin, this.#failedIds)
+    if (drained !== undefined) throw drainedError(drained)
   }
 
   async #waitFor(link: HolderLink, answer: Promise<boolean>): Promise<boolean> {

@@ -183,11 +183,30 @@ export class HolderChoice {
   /**
    * Returns the name of a drained node, if enough nodes are online for `copies` but drains leave
    * too few of them.
+   *
+   * @param failed the peer ids of nodes that have failed, but may still be listed as online
    */
-  drainPreventing(copies: number): string | undefined {
+  drainPreventing(copies: number, failed: readonly string[] = []): string | undefined {
     const drained = this.#drainedNodes()
-    const open = this.#nodes().filter((node) => node.isCounted && isPresent(node)).length
+    const open = this.#open().filter(({ peerId }) => !failed.includes(peerId)).length
     return open < copies && open + drained.length >= copies ? drained[0] : undefined
+  }
+
+  /** Returns the name of an online node besides `holders`, if all such nodes are full. */
+  fullPreventing(holders: readonly string[]): string | undefined {
+    const others = this.#open().filter(({ peerId }) => !holders.includes(peerId))
+    // With an overflow vault, a full node frees up space.
+    const canTake = others.some((node) => hasSpace(node) || node.roomBytes !== undefined)
+    return canTake ? undefined : others[0] && this.nameOf(others[0].peerId)
+  }
+
+  /** Returns the number of nodes whose copies count towards redundancy, including offline ones. */
+  countedNodes(): number {
+    return this.#nodes().filter(({ isCounted }) => isCounted).length
+  }
+
+  #open(): ClusterNode[] {
+    return this.#nodes().filter((node) => node.isCounted && isPresent(node))
   }
 
   /** Makes new writes avoid a node that has failed, by default for a minute. */
@@ -241,12 +260,19 @@ export class HolderChoice {
   /**
    * Chooses an online or awaited node with free space to replace a failed holder, excluding this
    * node and `except`. Returns undefined if there is none.
+   *
+   * @param options.mayBeFull allows a full node as a last resort, so that its refusal fails the write
    */
-  spare(except: readonly string[]): string | undefined {
+  spare(except: readonly string[], { mayBeFull = false } = {}): string | undefined {
     const [best] = this.#nodes()
       .filter(({ peerId }) => peerId !== this.#peerId && !except.includes(peerId))
-      .filter((node) => isPresent(node) && node.freeBytes > 0)
-      .sort((a, b) => this.#rankOf(a) - this.#rankOf(b) || b.freeBytes - a.freeBytes)
+      .filter((node) => isPresent(node) && (mayBeFull || node.freeBytes > 0))
+      .sort(
+        (a, b) =>
+          Math.sign(b.freeBytes) - Math.sign(a.freeBytes) ||
+          this.#rankOf(a) - this.#rankOf(b) ||
+          b.freeBytes - a.freeBytes,
+      )
     return best?.peerId
   }
 

@@ -30,6 +30,7 @@ import type { RequestIds } from '../observability/index.js'
 import type { Lease } from '../store/index.js'
 import type { EndedExtent } from './extent-writer.js'
 import type { HolderChoice } from './holder-choice.js'
+import { checkSecondCopy, keepingPolicy } from './known-files.js'
 import type { LocalPlacements, TransactionName } from './local-placements.js'
 import type { SharedChange } from './shared-change.js'
 import type { WriteTransactions } from './transaction.js'
@@ -42,7 +43,10 @@ import { checkCopies, type WantedCopies } from './wanted-copies.js'
 const PATH_MS = 2_000
 
 export interface PutCommandComponents {
-  holderChoice: Pick<HolderChoice, 'onlineCounter'>
+  holderChoice: Pick<
+    HolderChoice,
+    'onlineCounter' | 'countedNodes' | 'drainPreventing' | 'fullPreventing'
+  >
   metadata: StateClient
   placementSync: Pick<LocalPlacements, 'place' | 'placeSoon'>
   transactions: Pick<WriteTransactions, 'nextTtlMs' | 'addSpare' | 'forgetSpare'>
@@ -87,6 +91,8 @@ export interface Committed extends EntryChange {
    * that are not files.
    */
   copies: number | undefined
+  /** True if the file had this content already, and did not get the put's weaker policy. */
+  keptPolicy?: boolean
 }
 
 export type EndedFile = Omit<EndedExtent, 'written'> & { written: WrittenContent }
@@ -113,7 +119,14 @@ export async function commitEntries(
 ): Promise<{ index: number; outcomes: (Committed | DpsError)[] }> {
   const { metadata, holderChoice } = components
   await checkAllCopies(components, init, entries)
-  const { items, index } = await execute(components, init, entries)
+  const { signal, wanted } = init
+  // Unlike a stale read, a normal one waits for a replica that is being reopened.
+  const before = await metadata.read({ stale: true, signal }).catch(() => metadata.read({ signal }))
+  for (const { item, ended } of entries)
+    if (wanted && (ended?.copies ?? 1) < 2) checkSecondCopy(before, holderChoice, item, wanted)
+  const kept = entries.map(({ item }) => keepingPolicy(before, holderChoice, item))
+  const sent = entries.map((entry, i) => (kept[i] ? { ...entry, item: kept[i] } : entry))
+  const { items, index } = await execute(components, init, before, sent)
   const own = entries.filter(({ ended }, i) => ended?.isOwn && items[i] && !('code' in items[i]))
   // The entries are committed, so a failure to find their paths must not fail the put.
   const view = await metadata.read({ index, timeoutMs: PATH_MS }).catch(() => undefined)
@@ -125,7 +138,12 @@ export async function commitEntries(
       return new DpsError('INTERNAL', 'the cluster returned no result for a put')
     if ('code' in change) return refusal(change)
     const copies = file && view && copiesOnline(view, file.cid.bytes)
-    return { path: view && pathAt(view, item.place), copies, ...change }
+    return {
+      path: view && pathAt(view, item.place),
+      copies,
+      ...change,
+      ...(kept[i] && { keptPolicy: true }),
+    }
   })
   return { index, outcomes }
 }
@@ -133,12 +151,11 @@ export async function commitEntries(
 async function execute(
   { metadata, transactions, peerId: by }: PutCommandComponents,
   init: PutCommandInit & PutCommandRole,
+  view: View,
   entries: readonly StoredEntry[],
 ): Promise<Required<ResultOf<'put'>>> {
   const { transaction, closes, opensSpare, isSeparate, wanted, caller, change, signal } = init
   const { transactionId, clusterId } = transaction
-  // Unlike a stale read, a normal one waits for a replica that is being reopened.
-  const view = await metadata.read({ stale: true, signal }).catch(() => metadata.read({ signal }))
   const placed = withPlacements(entries)
   const nextTtlMs = opensSpare ? transactions.nextTtlMs : undefined
   const next = nextTtlMs !== undefined && { nextTtlMs }

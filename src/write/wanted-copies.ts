@@ -99,6 +99,19 @@ export function mayStayCold(
   return rule?.vault === vault && !vaultNamed(view, vault).settings.isReadOnly
 }
 
+/** Returns the number of copies below which neither a lack of space nor a drain may leave a file. */
+export function redundantCopies({ copies, copiesMin }: WantedCopies): number {
+  return Math.min(2, copies, copiesMin)
+}
+
+/** Creates the error for a file that the drain of the named node would leave without redundancy. */
+export function drainedError(name: string): DpsError {
+  const message = `the file was not stored, because it would have no redundancy while ${name} is drained`
+  return new DpsError('UNAVAILABLE', message, {
+    hint: 'end the drain with "node undrain", or finish it with "node remove"; see: dps-node node ls',
+  })
+}
+
 /**
  * Enforces a policy's minimum number of copies. Does nothing if the policy has no mandatory
  * minimum.

@@ -1,4 +1,4 @@
-/** Moving a file or folder never removes its copies. */
+/** Moving a file or folder, or putting it again, never removes its copies. */
 import { expect, test } from 'vitest'
 import { placeOf, policyAt } from '../../src/metadata/index.js'
 import { randomBytes } from '../support/data.js'
@@ -20,6 +20,7 @@ async function drive(others: number) {
   for (const [at, path] of ['/a', '/d/b', '/site/c', '/films/e'].entries())
     await putBytes(node, path, randomBytes(10, at))
   return {
+    node,
     namespace: node.namespace,
     policyOf: (path: string) => policyAt(it.metadata.state, placeOf(path)),
   }
@@ -32,6 +33,16 @@ test('entries that are moved to a folder with a weaker policy keep their redunda
   await namespace.move('/site/c', '/films/e')
   for (const path of ['/films/a', '/films/renamed', '/films/e'])
     expect(policyOf(path).policy, path).toBe('3-copies')
+})
+
+test('a file that is put again keeps its redundancy, but not its public access', async () => {
+  const { node, namespace, policyOf } = await drive(2)
+  await namespace.move('/a', '/films')
+  await putBytes(node, '/films/a', randomBytes(10, 0))
+  await putBytes(node, '/site/c', randomBytes(10, 2), { policy: '1-copies' })
+  for (const path of ['/films/a', '/site/c']) expect(policyOf(path).policy, path).toBe('3-copies')
+  await putBytes(node, '/d/b', randomBytes(10, 9), { policy: '1-copies' })
+  expect(policyOf('/d/b').policy).toBe('1-copies')
 })
 
 test('a move that fails, or that loses no copy, leaves the entry without a policy of its own', async () => {

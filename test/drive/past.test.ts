@@ -441,6 +441,8 @@ describe('the last copies of files', () => {
   }
   const read = async ({ client }: LocalPeer, path: string) =>
     Buffer.concat(await Readable.from((await client.downloadPath(path)).body).toArray())
+  const cliOn = ({ dataDir }: LocalPeer, words: string) =>
+    runCli(['--data-dir', dataDir, ...words.split(' ')])
   const isHeldBy = async ({ client }: LocalPeer, path: string) => {
     const { peerId } = await client.node.id({})
     return (await client.namespace.statPath({ path })).holders.includes(peerId)
@@ -471,15 +473,25 @@ describe('the last copies of files', () => {
     expect((await read(other, '/film')).equals(film)).toBe(true)
   })
 
+  test('put --policy asks before files that the drive already has lose a copy', async () => {
+    const [first] = (await startPeers(2)) as [LocalPeer]
+    const folder = tempDir()
+    writeFileSync(join(folder, 'b'), 'b')
+    const put = (more: string) => cliOn(first, `put -r ${folder} /d --policy ${more}`)
+    const policy = async () => (await first.client.namespace.statPath({ path: '/d/b' })).policy
+    await put('default')
+    expect((await put('1-copies')).stderr).toMatch(/removes copies of 1 file .*: \/d\/b\n.*--yes/)
+    expect(await policy()).toBe('default')
+    expect([(await put('1-copies --yes')).code, await policy()]).toEqual([0, '1-copies'])
+  })
+
   test('cluster remove and leave ask before files lose a copy', async () => {
     const [first, second] = (await startPeers(2)) as [LocalPeer, LocalPeer]
     await first.client.put(randomBytes(10, 1), '/a')
-    const cli = ({ dataDir }: LocalPeer, ...words: string[]) =>
-      runCli(['--data-dir', dataDir, 'cluster', ...words])
-    const refusal = { code: 1, stderr: expect.stringMatching(/no redundancy: \/a\n.*--yes/) }
-    expect(await cli(first, 'remove', 'n1')).toMatchObject(refusal)
-    expect(await cli(second, 'leave')).toMatchObject(refusal)
-    expect((await cli(second, 'leave', '--yes')).code).toBe(0)
+    const refusal = { code: 1, stderr: expect.stringMatching(/no redundancy: \/a\b.*\n.*--yes/) }
+    expect(await cliOn(first, 'cluster remove n1')).toMatchObject(refusal)
+    expect(await cliOn(second, 'cluster leave')).toMatchObject(refusal)
+    expect((await cliOn(second, 'cluster leave --yes')).code).toBe(0)
   })
 
   test('repair ls lists a lost bucket object by its S3 name, and give-up removes it', async () => {

@@ -71,6 +71,37 @@ test('a file is refused if the overflow vault does not free the other machine', 
   await expect(put(3000, 'default')).rejects.toMatchObject({ reason: 'OVERFLOW_AWAY' })
 })
 
+test.for([
+  ['full', [FULL], [], 'm0 is full'],
+  ['drained', [], ['nas'], 'nas is drained'],
+] as const)(
+  'a file that would share an only copy is refused if the other machine is %s',
+  async ([, others, drained, message]) => {
+    const { it, namespace, put } = await cluster(others)
+    it.drained = [...drained]
+    await put(3000, '1-copies')
+    const { cid } = await namespace.stat('/a')
+    await expect(namespace.putContent(cid!, '/b', {})).rejects.toThrow(message)
+  },
+)
+
+test('a file is refused if its other holder fails, and the last machine is full', async () => {
+  const { it, put } = await cluster([{}, FULL])
+  const { onStore } = it
+  it.onStore = async (...call) => {
+    if (call[0] === 'm0') throw new DpsError('UNAVAILABLE', 'the connection was lost')
+    return onStore(...call)
+  }
+  await expect(put(3000, 'default')).rejects.toMatchObject({ reason: 'DISK_FULL' })
+})
+
+test('a file is refused if its other holder fails, and the last machine is drained', async () => {
+  const { it, put } = await cluster([{}])
+  it.drained = ['nas']
+  it.onStore = () => Promise.reject(new DpsError('UNAVAILABLE', 'the connection was lost'))
+  await expect(put(3000, 'default')).rejects.toThrow('nas is drained')
+})
+
 test('full and drained machines prevent neither a single copy nor a deletion', async () => {
   const { it, namespace, put } = await cluster([FULL])
   it.drained = ['nas']

@@ -3,7 +3,7 @@
 import { lstat } from 'node:fs/promises'
 import { basename, posix, resolve } from 'node:path'
 import type { PutEvent } from '../../api-protocol/index.js'
-import { DpsError, shellWord, toDpsError } from '../../base/index.js'
+import { DpsError, forEachConcurrently, shellWord, toDpsError } from '../../base/index.js'
 import type { ApiClient } from '../../client/index.js'
 import { formatDuration, parseDuration } from '../../config/index.js'
 import type { CliCommand, CommandContext, Operand, Options } from '../api/context.js'
@@ -13,7 +13,8 @@ import { clusterPath, parseAnyTarget } from '../api/target.js'
 import { sourceOf } from '../local/sources.js'
 import { expectedOf } from '../options.js'
 import { EXIT_PARTIAL, usageError } from '../output/errors.js'
-import { count, localDay, localMinute, shown } from '../output/format.js'
+import { count, localDay, localMinute, shown, someOf } from '../output/format.js'
+import { confirmLoss } from '../questions.js'
 import { PutReport } from './report.js'
 
 /** Default destination of `put`. The file or folder is stored there under its own name. */
@@ -35,7 +36,8 @@ export const put: CliCommand = async (context, [source, target], options) => {
   const report = new PutReport(context, { quiet: options.quiet === true })
   const { signal, progressHz } = context
   if (options.move) return await putAndRemove(context, given, path, options)
-  if (options.force || options.yes) throw usageError('--force and --yes apply only to --move')
+  if (options.force) throw usageError('--force applies only to --move')
+  const weaken = (paths: readonly string[]) => weakenPolicies(context, paths, policy, options)
   if (given === '-') {
     if (target === undefined || path.endsWith('/')) {
       throw usageError(
@@ -47,11 +49,12 @@ export const put: CliCommand = async (context, [source, target], options) => {
     context.progress.start('uploading')
     const onEvent = (event: PutEvent) => report.process(event)
     await client.put(context.io.stdin, path, { ...wire, progressHz, onEvent, signal })
+    await weaken(report.keptPolicies)
     return report.finish()
   }
   const cid = await publishedAt(context, given)
   if (cid !== undefined)
-    return await putContent(context, cid, target, { policy, ttlMs, ...expected })
+    return await putContent(context, cid, target, { policy, ttlMs, ...expected }, weaken)
   const local = await sourceOf(context.io.cwd, given, { recursive, verb: 'put' })
   const { client, offline } = await context.node()
   const { path: at, dev, ino } = local
@@ -92,9 +95,39 @@ export const put: CliCommand = async (context, [source, target], options) => {
     const init = { local: at, name: basename(at), path, forceRead, ...wire }
     await uploadTree(context, client, report, init)
   }
+  await weaken(report.keptPolicies)
   if (ttlMs === 0 || report.isNew) return report.finish()
   noteOldFolder(context, report.path, ttlMs)
   return report.finish() || EXIT_PARTIAL
+}
+
+/** Maximum number of paths in the question of {@link weakenPolicies}. */
+const LISTED_MAX = 10
+/** Number of files whose policies are changed concurrently. */
+const POLICIES_AT_ONCE = 8
+
+/**
+ * Asks whether the files that a put has left with their redundancy should get the weaker policy of
+ * `--policy`, and applies it.
+ */
+async function weakenPolicies(
+  context: CommandContext,
+  paths: readonly string[],
+  policy: string,
+  { yes }: Options,
+): Promise<void> {
+  if (policy === '' || paths.length === 0) return
+  context.progress.clear()
+  await confirmLoss(context, {
+    warning: `the policy ${shown(policy)} removes copies of ${count(paths.length, 'file')} that the drive already had: ${someOf(paths.slice(0, LISTED_MAX), paths.length)}`,
+    force: yes === true,
+    outcome: 'the upload has finished, and those files keep their copies',
+    hint: 'continue with: --yes',
+  })
+  const { client } = await context.node()
+  await forEachConcurrently(POLICIES_AT_ONCE, paths, async (path) => {
+    await client.durability.applyPolicy({ path, policy, force: true }, { signal: context.signal })
+  })
 }
 
 /** Implements `put -r --move`: validates the arguments and starts the move. */
@@ -145,6 +178,7 @@ async function putContent(
   cid: string,
   target: Operand,
   how: { policy: string; ttlMs: number; version?: number },
+  weaken: (paths: readonly string[]) => Promise<void>,
 ): Promise<number> {
   if (target === undefined) {
     throw usageError(
@@ -162,6 +196,7 @@ async function putContent(
   const { path, files, directories, leftOut } = answer
   if (context.json) context.value({ event: 'added', cid, path, files, directories, leftOut })
   else context.line(`added ${context.verbose ? `${cid} ` : ''}${shown(path)}`)
+  await weaken(answer.keptPolicies)
   if (leftOut === 0) return 0
   context.note(`skipped ${count(leftOut, 'entry', 'entries')}, because names must be valid UTF-8`)
   return EXIT_PARTIAL

@@ -56,6 +56,8 @@ export class PutReport {
   #first: string | undefined
   /** True once at least one entry has been reported. */
   begun = false
+  /** Paths of the files that were already stored, and did not get the put's weaker policy. */
+  readonly keptPolicies: string[] = []
 
   constructor(context: CommandContext, { quiet }: { quiet: boolean }) {
     this.#context = context
@@ -187,6 +189,7 @@ export class PutReport {
     const { path, kind, cid, sizeBytes, chunks, newBytes, version, replaced, unchanged, updated } =
       added
     if (updated) this.#updated++
+    if (added.keptPolicy) this.keptPolicies.push(path)
     if (context.json) {
       const known = { path, kind, cid: cid === '' ? null : cid, sizeBytes, chunks, newBytes }
       context.value({

@@ -38,7 +38,7 @@ export function addNamespaceCommands({ program, act, leaf }: Build): void {
         '--force',
         'with --move, accept a copy on a single disk; without a terminal, implies --yes',
       )
-      .option('--yes', "with --move, don't ask for confirmation")
+      .option('--yes', "with --move or --policy, don't ask for confirmation")
       .option('--force-read', 'read all files, even those that have not changed')
       .addOption(versionOption('the target'))
       .addOption(

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { DpsError } from '../../base/index.js'
 import {
   DEFAULT_POLICY,
+  describingName,
   failuresToleratedOn,
   folderPolicy,
   inheritsPolicy,
@@ -72,9 +73,7 @@ function policyToKeep(view: View, { from, to, into }: Move, nodes: number): stri
     const after = policiesOf(view)(policyOfNew(view, inside))
     if (failuresToleratedOn(nodes, after) >= failuresToleratedOn(nodes, before)) return undefined
     // `default` means "inherit", and a file must not stay public outside its public folder.
-    if (name !== DEFAULT_POLICY && !before.announce) return name
-    const { needed, shards } = before
-    return needed === 1 ? `${shards}-copies` : `${needed}+${shards - needed}`
+    return name === DEFAULT_POLICY || before.announce ? describingName(before) : name
   } catch (error) {
     // The rename reports what is wrong with a path.
     if (error instanceof DpsError) return undefined

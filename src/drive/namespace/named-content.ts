@@ -19,6 +19,7 @@ import {
 import { requestIdsOf } from '../../observability/index.js'
 import type { FilesService } from '../../publishing/index.js'
 import {
+  type Committed,
   copiesOfPut,
   repeatIfGone,
   type Write,
@@ -57,6 +58,8 @@ export interface NamedContent {
    * Number of entries that were skipped because their names or link targets are not valid UTF-8.
    */
   leftOut: number
+  /** The paths of the files that did not get a weaker policy. See `Committed.keptPolicy`. */
+  keptPolicies?: string[]
 }
 
 export interface NameContentOptions extends CallerOptions {
@@ -89,6 +92,7 @@ export async function putByCid(
   const at = destinationOf(view, path, '')
   const wanted = copiesOfPut(view, policyOfNew(view, at.place, policy))
   const counts = { files: 0, directories: 0, leftOut: 0 }
+  const keptPolicies: string[] = []
   const mtimeNs = nowNs(components.clock)
   let write: Write
   let load: LoadManifest
@@ -100,7 +104,8 @@ export async function putByCid(
     const expiry = place === at.place && ttlMs !== undefined ? { ttlMs } : {}
     const expected = place === at.place ? version : undefined
     const { outcome } = await write.add({ place, content, attributes, expected, ...expiry }, file)
-    outcome.catch((error) => {
+    const note = ({ path, keptPolicy }: Committed) => keptPolicy && path && keptPolicies.push(path)
+    outcome.then(note, (error) => {
       if (file && content.kind === 'file' && toDpsError(error).reason === 'CONTENT_GONE') {
         gone ??= { error, files: [] }
         gone.files.push([file.cid, content.sizeBytes, place])
@@ -165,5 +170,9 @@ export async function putByCid(
     }
   })
   const now = await metadata.read({ stale: true, signal })
-  return { path: pathAt(now, at.place) ?? at.path, ...counts }
+  return {
+    path: pathAt(now, at.place) ?? at.path,
+    ...counts,
+    ...(keptPolicies.length > 0 && { keptPolicies }),
+  }
 }

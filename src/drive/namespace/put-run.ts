@@ -44,7 +44,6 @@ import {
 } from '../../ingest/index.js'
 import {
   type Caller,
-  type EntryChange,
   type EntryInfo,
   EXTENT_BYTES,
   joinPath,
@@ -461,12 +460,14 @@ export class PutRun {
         replaced,
         unchanged = false,
         updated = false,
+        keptPolicy,
         path = said.path,
         copies,
         newBytes = said.newBytes,
       }) => {
         if (said.kind === 'file') this.#countCopies(copies)
-        return this.#added({ ...said, path, newBytes, version, replaced, unchanged, updated })
+        const flags = { replaced, unchanged, updated, ...(keptPolicy && { keptPolicy }) }
+        return this.#added({ ...said, path, newBytes, version, ...flags })
       },
       // If a command of the write fails as a whole, the write itself throws.
       (error) => (isLarge ? this.#refused(said.path, error) : this.#failed(said.path, error)),
@@ -633,9 +634,15 @@ function childOf({ pending }: Parent, outcome: Promise<unknown>): Promise<unknow
 type FileFacts = Pick<Ingested, 'cid' | 'sizeBytes' | 'chunks' | 'newBytes'>
 
 /** Builds the `added` event for a committed file. */
-export function addedFile(file: FileFacts & EntryChange & { path: string }): PutAdded {
-  const { path, version, replaced, unchanged, updated } = file
-  const flags = { ...(unchanged && { unchanged }), ...(updated && { updated }) }
+export function addedFile(
+  file: FileFacts & Omit<Committed, 'copies'> & { path: string },
+): PutAdded {
+  const { path, version, replaced, unchanged, updated, keptPolicy } = file
+  const flags = {
+    ...(unchanged && { unchanged }),
+    ...(updated && { updated }),
+    ...(keptPolicy && { keptPolicy }),
+  }
   return { type: 'added', ...fileReport(file, path), version, replaced, ...flags }
 }
 

@@ -271,6 +271,8 @@ export interface PutAdded {
    * undone.
    */
   updated?: boolean
+  /** See `Committed.keptPolicy`. */
+  keptPolicy?: boolean
 }
 
 export interface PutSummary {

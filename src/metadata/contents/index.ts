@@ -110,6 +110,7 @@ export {
   builtInPolicy,
   codeWanted,
   copiesWanted,
+  describingName,
   failuresToleratedByPolicies,
   failuresToleratedByPolicy,
   failuresToleratedOn,

@@ -91,8 +91,13 @@ export function privateCounterpart(state: Getter, name: string): string {
   const policyOf = policiesOf(state)
   const { needed, shards } = policyOf(name)
   if (shards - needed <= failuresToleratedByPolicy(policyOf('default'))) return 'default'
-  const described = needed === 1 ? `${shards}-copies` : `${needed}+${shards - needed}`
+  const described = describingName({ needed, shards })
   return describedPolicy(described) ? described : 'default'
+}
+
+/** Returns the self-describing name, such as `2-copies` or `4+2`, of a policy's redundancy. */
+export function describingName({ needed, shards }: Pick<Policy, 'needed' | 'shards'>): string {
+  return needed === 1 ? `${shards}-copies` : `${needed}+${shards - needed}`
 }
 
 /** Creates the NOT_FOUND error for a policy that doesn't exist. */
