@@ -70,7 +70,7 @@ describe.skipIf(noMountReason !== undefined)(
     })
 
     test('a device with --path uses only that folder', async () => {
-      await usesOnlyItsFolder(await driveOf(), ['--path', '/home/anna'])
+      await usesOnlyItsFolder(await driveOf(), ['--path', '/home/anna', '--show-past'])
     })
 
     test('a device with --user uses only the folders of that user', async () => {

@@ -34,7 +34,7 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       return others as [number, number]
     }
 
-    test('syncs fail while the network is cut, and work again afterwards', async () => {
+    test('syncs and reads fail while the network is cut, and work again afterwards', async () => {
       const { hosts, folders } = mounted
       const [here, there] = await followers()
       const at = (host: number, name: string) => join(folders[host]!, name)
@@ -45,8 +45,8 @@ describe.skipIf(noMountedHostsReason !== undefined)(
       hosts.split([here])
       await file.write(' and during the cut')
       const calls = await Promise.allSettled([file.sync(), readFile(at(here, 'unknown'))])
-      // The node answers the read from its own replica.
-      expect(calls).toMatchObject([{ reason: { code: 'EIO' } }, { reason: { code: 'ENOENT' } }])
+      // The node's own replica may be out of date, so it can't say that a file doesn't exist.
+      expect(calls).toMatchObject([{ reason: { code: 'EIO' } }, { reason: { code: 'EIO' } }])
       expect(await readFile(at(there, 'text'), 'utf8')).toBe('before')
 
       hosts.heal()

@@ -1,4 +1,5 @@
 /** Reads and writes the drive's files through a machine's HTTP API. */
+import { STALE_READS_HEADER } from '../../src/api-protocol/index.js'
 import { ApiClient } from '../../src/client/index.js'
 import { sha256 } from '../support/data.js'
 import type { Machine } from './machine.js'
@@ -21,7 +22,8 @@ export async function request(
   try {
     const response = await fetch(`${node.api}/v1/files${path}`, {
       method,
-      headers: { authorization: `Bearer ${node.token}` },
+      // A drive that has lost its quorum with a disk must still be able to supply its files.
+      headers: { authorization: `Bearer ${node.token}`, [STALE_READS_HEADER]: 'accept' },
       signal,
       ...(body && { body: new Uint8Array(body) }),
     })
