@@ -174,6 +174,7 @@ test.skipIf(!canRun || !hasServer('minio')).for(['desktop', 'phone'])(
     await go(page, 'Devices')
     await button(page, 'Add a device').click()
     await page.getByLabel('Name').fill('laptop')
+    await page.getByLabel('Belongs to').selectOption('Me (can access everyone’s folders)')
     await button(page, 'Show the command').click()
     const code = (await page.getByText('device join').innerText()).split(' ').at(-1)!
     await closeDialog(page)

@@ -110,7 +110,13 @@ test.skipIf(!hasBrowser)(
     await writer.page.getByRole('button', { name: 'Log out' }).click()
     await writer.page.getByText('To log in, run this on this computer').waitFor()
 
-    const { page, errors } = await openOnDevice(node, ['--read-only', '--name', 'tv'])
+    const { page, errors } = await openOnDevice(node, [
+      '--read-only',
+      '--name',
+      'tv',
+      '--path',
+      '/',
+    ])
     await row(page, 'docs').click()
     await page.getByRole('complementary').getByRole('heading', { name: 'docs' }).waitFor()
     expect(await page.getByRole('button', { name: 'Share' }).count()).toBe(0)
