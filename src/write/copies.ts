@@ -101,6 +101,7 @@ export interface CopiesComponents {
     | 'avoidSlow'
     | 'isAwaited'
     | 'isGood'
+    | 'isSelfFull'
     | 'nameOf'
     | 'partTimeNodes'
     | 'drainPreventing'
@@ -173,7 +174,7 @@ export class Copies {
   /**
    * Starts a replicated extent with one of its copies on this node. Consecutive small files get the
    * same holders. A witness keeps no copy, unless the file is public, or would otherwise be lost
-   * with a single holder.
+   * with a single holder. A full spare keeps none either, because its disk must not fail the write.
    *
    * @param having peer ids of nodes that already have most of the blocks. They are preferred if
    *   they can accept new files
@@ -193,7 +194,9 @@ export class Copies {
     const { isSelfCounted, isSelfWitness, add: onBytes } = group
     const { isWhole = false } = this.init.wanted
     const used = holders.filter(({ isUsed }) => isUsed).length
-    const isOwn = !isSelfWitness || needsOwn || isWhole || used < 2
+    const isFullSpare = !isSelfCounted && !isSelfWitness && holderChoice.isSelfFull()
+    const canSkip = isFullSpare ? used > 0 : isSelfWitness && used >= 2
+    const isOwn = needsOwn || isWhole || !canSkip
     return this.#copiesAt(holders, { isOwn, isSelfCounted, isSmall, onBytes })
   }
 

@@ -200,6 +200,12 @@ export class HolderChoice {
     return canTake ? undefined : others[0] && this.nameOf(others[0].peerId)
   }
 
+  /** Checks whether this node has used up its space, so that it may be unable to store an extent. */
+  isSelfFull(): boolean {
+    const self = this.#nodes().find(({ peerId }) => peerId === this.#peerId)
+    return self !== undefined && self.freeBytes < Math.min(EXTENT_BYTES, self.capacityBytes / 2)
+  }
+
   /** Returns the number of nodes whose copies count towards redundancy, including offline ones. */
   countedNodes(): number {
     return this.#nodes().filter(({ isCounted }) => isCounted).length

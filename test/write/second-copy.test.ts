@@ -60,6 +60,13 @@ describe.for([
     expect(await put(sizeBytes, policy)).toMatchObject({ copies: 2 })
   })
 
+  test('is stored through a full spare', async () => {
+    const { it, put } = await cluster([{}])
+    it.self = { ...it.self, isCounted: false, freeBytes: 0 }
+    it.store.put = () => Promise.reject(new DpsError('RESOURCE_EXHAUSTED', 'the disk is full'))
+    expect(await put(sizeBytes, policy)).toMatchObject({ copies: 1 })
+  })
+
   test('is stored if the other machines are offline', async () => {
     const { put } = await cluster([OFFLINE, { ...FULL, ...OFFLINE }])
     expect(await put(sizeBytes, policy)).toMatchObject({ copies: 1 })
