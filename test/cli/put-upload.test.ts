@@ -268,9 +268,10 @@ test('the walk of a huge folder stays a bounded number of entries ahead', async 
 
 test('a move from another machine sends its files in batches', async () => {
   const names = Array.from({ length: 100 }, (_, at) => `d${at % 2}/f${at}`)
-  const { client, from, remote } = await setUp(
+  const { client, from, env, tokenOf, remote } = await setUp(
     Object.fromEntries(names.map((name, at) => [name, randomBytes(4096, at)])),
   )
+  env.DPS_TOKEN = await tokenOf('--admin')
   const tree = localTree(from)
   const { put: real } = Sync.prototype
   const { spy } = watchBatches()
@@ -305,7 +306,12 @@ test("a limited user can upload, but can't claim a file by its CID or write else
 })
 
 test('an uploaded folder is published with the same CIDs, in the same order', async () => {
-  const { home, from, remote } = await setUp({ ...MIXED, 'sub/z': 'z', 'tail/b': 'b' })
+  const { home, from, env, tokenOf, remote } = await setUp({
+    ...MIXED,
+    'sub/z': 'z',
+    'tail/b': 'b',
+  })
+  env.DPS_TOKEN = await tokenOf('--admin')
   const cids = (events: Record<string, unknown>[]) =>
     events.filter(({ event }) => event === 'added').map(({ name, cid }) => [name, cid])
   const uploaded = await remote(`publish -r --store ${from}`)
