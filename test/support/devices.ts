@@ -8,7 +8,14 @@
  */
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { type RunOptions, type RunResult, runCli, spawnCli, type TestNode } from './processes.js'
+import {
+  BIN,
+  type RunOptions,
+  type RunResult,
+  runCli,
+  spawnCli,
+  type TestNode,
+} from './processes.js'
 import { eventually, tempDir } from './temp.js'
 
 export interface PairOptions extends Pick<RunOptions, 'prefix' | 'env' | 'bin'> {
@@ -77,7 +84,10 @@ export class TestDevice {
 
 /** Returns a code for a device. */
 export async function inviteDevice(node: TestNode, flags: readonly string[] = []): Promise<string> {
-  return JSON.parse((await node.ok(['device', 'invite', '--json', ...flags])).stdout).code
+  // This program refuses to create credentials on the node of an earlier release.
+  const installed = node.bin === BIN ? {} : { bin: node.bin, ownProcess: true }
+  return JSON.parse((await node.ok(['device', 'invite', '--json', ...flags], installed)).stdout)
+    .code
 }
 
 /**

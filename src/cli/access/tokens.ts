@@ -2,11 +2,11 @@
 
 import type { CreateTokenRequest, Init, Token } from '../../api-protocol/index.js'
 import { DpsError, toDpsError } from '../../base/index.js'
+import { requireCurrentNode } from '../../client/index.js'
 import type { CliCommand } from '../api/context.js'
 import { localTime, shown } from '../output/format.js'
 import { localPasswords, removeLocalPassword } from './dav-passwords.js'
 import { foldersText, withoutTrailingSlash } from './folders.js'
-import { checkNodeEnforces, METRICS_MEANWHILE } from './old-node.js'
 import { noteCreated } from './users.js'
 
 type Listed = Pick<
@@ -61,13 +61,14 @@ export const tokenCreate: CliCommand = async (context, [label = ''], options) =>
     ttlMs,
     ...(forMetrics ? { forMetrics } : { readOnly, showPast, role: admin ? 'admin' : 'writer' }),
   } satisfies Init<CreateTokenRequest>
-  await checkNodeEnforces(context, request)
+  await requireCurrentNode(client, { signal: context.signal })
   const answer = await client.access
     .createToken(request, { signal: context.signal })
     .catch((cause) => {
       const { code, message, reason } = toDpsError(cause)
       if (!forMetrics || reason !== 'OLDER_MEMBERS') throw cause
-      const hint = `update the members that cluster status lists; ${METRICS_MEANWHILE}`
+      const hint =
+        'update the members that cluster status lists; until then, use a token that can also read all files: dps-node token create metrics --read-only --path /'
       throw new DpsError(code, message, { cause, reason, hint })
     })
   const { secret, token, url, ca } = answer

@@ -15,6 +15,7 @@ import {
   shellWord,
   writablePaths,
 } from '../../base/index.js'
+import { requireCurrentNode } from '../../client/index.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { quotaCells, quotaJson } from '../namespace/quotas.js'
 import { usageError } from '../output/errors.js'
@@ -138,12 +139,8 @@ async function change(
   if ((options.showPast || options.hidePast) && (role || before?.role) === 'admin')
     throw usageError('an admin always sees the whole past', 'add: --role writer')
   const hasLists = isNew || role === 'admin'
-  // A node of 0.5.0 revokes tokens only on request, and reports only their number.
   const isReset = !isNew && (newPassword || passwordStdin) && !options.keepTokens
-  const me = isReset || endTokens ? await client.access.whoAmI({}, { signal }) : undefined
-  const revokes = endTokens || (me !== undefined && me.user !== name)
-  const tokens = async () => (await client.access.listTokens({}, { signal })).tokens
-  const earlier = revokes && !me?.limitsCredentials ? await tokens() : undefined
+  if (isReset || endTokens) await requireCurrentNode(client, { signal })
   const answer = await client.access.setUser(
     {
       name,
@@ -151,7 +148,7 @@ async function change(
       role,
       password,
       newPassword,
-      endTokens: revokes,
+      endTokens,
       keepTokens: options.keepTokens ?? false,
       displayName,
       mayLinkReadOnly: options.allowLinks,
@@ -188,10 +185,7 @@ async function change(
     await client.namespace.setQuota({ path, limitBytes: quota }, { signal })
   }
   const { quotas } = await client.namespace.listQuotas({}, { signal })
-  const { endedTokens } = answer
-  const left = new Set(earlier && (await tokens()).map(({ id }) => id))
-  const revoked =
-    earlier?.filter(({ id, user }) => user === name && !left.has(id)) ?? answer.revoked
+  const { revoked, endedTokens } = answer
   const hasRevoked = endTokens || revoked.length > 0
   if (context.json) {
     const chosen = answer.password === '' ? {} : { password: answer.password }

@@ -2,8 +2,8 @@
 
 import type { Device } from '../../api-protocol/index.js'
 import { DpsError } from '../../base/index.js'
+import { requireCurrentNode } from '../../client/index.js'
 import { foldersText, withoutTrailingSlash } from '../access/folders.js'
-import { checkNodeEnforces } from '../access/old-node.js'
 import { noteCreated } from '../access/users.js'
 import type { CliCommand } from '../api/context.js'
 import { noteNewMachine } from '../api/new-machine.js'
@@ -34,7 +34,7 @@ export const deviceInvite: CliCommand = async (context, _, options) => {
   } = options as InviteOptions
   const { client } = await context.running()
   const paths = path.map(withoutTrailingSlash)
-  await checkNodeEnforces(context, { paths, showPast })
+  await requireCurrentNode(client, { signal: context.signal })
   const { code, device, isLocalOnly, ...answer } = await client.devices.inviteDevice(
     { name, paths, readOnly, showPast, user, ttlMs: ttl },
     { signal: context.signal },

@@ -1,8 +1,8 @@
 /** The parts of `web` and `connect` that use a device's own listener. */
 
 import { DpsError } from '../../base/index.js'
+import { requireCurrentNode } from '../../client/index.js'
 import { passwordsOf } from '../access/dav-passwords.js'
-import { checkNodeEnforces } from '../access/old-node.js'
 import type { CommandContext } from '../api/context.js'
 import { askDevice, followDevice } from './control.js'
 
@@ -62,7 +62,7 @@ export async function newDavPassword(
     return { origin, ...(await passwords.add(entry!.path)) }
   }
   const request = { label: 'WebDAV', paths: folder === undefined ? [] : [folder], ...limits }
-  await checkNodeEnforces(context, request)
+  await requireCurrentNode(client, { signal: context.signal })
   const { secret, token } = await client.access.createToken(request, call)
   const { id } = token!
   try {

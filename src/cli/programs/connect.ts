@@ -2,8 +2,8 @@
  * The `connect` command, which prints a configuration that lets another program access the drive.
  */
 import { DpsError, shellWord, toDpsError } from '../../base/index.js'
+import { requireCurrentNode } from '../../client/index.js'
 import { withoutTrailingSlash } from '../access/folders.js'
-import { checkNodeEnforces } from '../access/old-node.js'
 import { HOW_TO_LET_OTHERS_IN, reachableUrl } from '../access/shares.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
@@ -220,7 +220,7 @@ async function connectDav(
   const { signal } = context
   const paths = path === undefined ? [] : [folder]
   const request = { label: 'WebDAV', paths, readOnly, showPast, role: 'writer' as const }
-  await checkNodeEnforces(context, request)
+  await requireCurrentNode(client, { signal: context.signal })
   const { secret, token, url, ca } = await client.access.createToken(request, { signal })
   const origin = url || ownUrl
   if (needsTls && !origin.startsWith('https:')) {

@@ -1,7 +1,7 @@
 /** The `s3 key` commands, which create, list and revoke S3 access keys. */
 
+import { requireCurrentNode } from '../../client/index.js'
 import { foldersText } from '../access/folders.js'
-import { checkNodeEnforces } from '../access/old-node.js'
 import type { CliCommand, CommandContext } from '../api/context.js'
 import { clusterPath } from '../api/target.js'
 import { localDay, shown } from '../output/format.js'
@@ -15,7 +15,7 @@ export async function createKey(
   // A bucket has the same permissions as the top-level folder with the same name.
   const folder = path === undefined ? '' : clusterPath(path).replace(/^s3:\//, '')
   const request = { path: folder, readOnly, showPast, user }
-  await checkNodeEnforces(context, { paths: [folder || '/'], showPast })
+  await requireCurrentNode(client, { signal: context.signal })
   const key = await client.s3.createKey(request, { signal: context.signal })
   // The node reports the endpoint for its own machine. A remote caller can use the API's URL
   // instead, which also serves S3 unless it requires a shared key.

@@ -139,7 +139,6 @@ export function accessService(
         role: roleOf(principal),
         paths: principal.paths,
         readOnlyPaths: principal.readOnlyPaths ?? [],
-        limitsCredentials: true,
       }),
     },
     listUsers: {
