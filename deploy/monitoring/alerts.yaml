@@ -694,14 +694,6 @@ groups:
           summary: "A relay doesn't respond, or has revoked the drive."
           description: 'For the place and the remedy, run `dps-node status`.'
 
-      - alert: DpsRelayOutdated
-        expr: max by (job, code) (dps_problem{code="relay-outdated"}) > 0
-        for: 30s
-        labels: { severity: warning }
-        annotations:
-          summary: "A relay is too old to lock out a machine that was removed from the drive."
-          description: 'For the place and the remedy, run `dps-node status`.'
-
       - alert: DpsWebNameRefused
         expr: max by (job, code) (dps_problem{code="web-name-refused"}) > 0
         for: 15m

@@ -1112,16 +1112,6 @@ const KINDS = {
     hint: ({ subject, cause }) =>
       `${cause.hint ?? 'check the relay'}; if you no longer need it, run: dps-node relay rm ${shellWord(subject)}`,
   }),
-  'relay-outdated': node<{ subject: string }>({
-    summary: 'A relay is too old to lock out a machine that was removed from the drive.',
-    title: 'A removed machine can still use a relay',
-    serviceId: 'host',
-    id: 'CODE/SUBJECT/MACHINE',
-    action: 'review',
-    message: ({ subject }) =>
-      `the relay ${subject} is too old to change the drive's secret, so a removed machine can still use it and pose as your web address`,
-    hint: () => "ask the relay's operator to update dps-node; the secret then changes by itself",
-  }),
   'web-name-refused': node<Caused & { subject: string }>({
     summary: "No relay passes browsers on to the drive's web address.",
     title: "The web address doesn't work",

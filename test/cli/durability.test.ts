@@ -188,7 +188,10 @@ test('node remove --lost: moves no files, asks for confirmation, and reports wha
         return { peerId: 'p2', role: '', onlyCopies: 0, names: [], ...NO_CREDENTIALS, revoked }
       },
       status: async () =>
-        ({ members: [{ name: 'attic', state: 'offline', addrs: [] }], warnings: [] }) as never,
+        ({
+          members: [{ name: 'attic', state: 'offline', addrs: [] }],
+          facts: [{ code: 'features-blocked', member: 'p3', name: 'attic', isResponding: false }],
+        }) as never,
     },
     authorities: {
       names: async () => ({
@@ -210,5 +213,6 @@ test('node remove --lost: moves no files, asks for confirmation, and reports wha
     'current authority "new", SHA-256 bb\nformer authority "old", SHA-256 aa\n',
   )
   expect(stdout).toMatch(/a thief can still read.*start attic soon.*dps-node s3 key create/s)
+  expect(stdout).toContain("until then, the lost machine can still use the drive's relays")
   expect(stdout).toMatch(/What to do now.*dps-node vault set NAME --login/s)
 })

@@ -103,7 +103,7 @@ test('a changed credential locks out the machines that have the former one', asy
   ])
 })
 
-test('a relay that ignores a changed credential keeps working, and is reported', async () => {
+test('a relay that ignores a changed credential is reported, and works again once it is updated', async () => {
   const relay = await startHost()
   const { code } = await invite(relay)
   const { authenticate } = HouseholdStore.prototype
@@ -114,15 +114,18 @@ test('a relay that ignores a changed credential keeps working, and is reported',
   })
   const [first, second] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)]
   const { host } = await startHost()
-  for (const grant of [
-    { credential: first },
-    { credential: second, changes: { former: [first] } },
-  ]) {
-    await host.relays.use([{ ...code, ...grant }])
+  const changed = { ...code, credential: second, changes: { former: [first] } }
+  const attach = async (grant: RelayGrant) => {
+    await host.relays.use([])
+    await host.relays.use([grant])
     await host.relays.settled()
-    expect(host.relays.statusOf(code).isConnected).toBe(true)
+    return host.relays.statusOf(code)
   }
-  expect(host.relays.facts()).toMatchObject([{ code: 'relay-outdated' }])
+  await attach({ ...code, credential: first })
+  expect((await attach(changed)).problem).toContain("refuses the drive's new secret")
+  expect(host.relays.facts()).toMatchObject([{ code: 'relay-unreachable' }])
+  old.mockRestore()
+  expect((await attach(changed)).isConnected).toBe(true)
 })
 
 test('the removal of a member locks it out, and a member behind a router stays reachable', async () => {

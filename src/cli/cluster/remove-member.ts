@@ -89,7 +89,7 @@ export async function removeMember(
   else context.line(`removed ${peerId}`)
   if (status !== undefined) {
     const others = status.members.filter((member) => member.peerId !== peerId)
-    return reportLockOut(context, removal, others)
+    return reportLockOut(context, removal, { ...status, members: others })
   }
   printCredentials(context, 'keep', kept)
   for (const name of removal.folderVaults)
@@ -165,7 +165,7 @@ const READABLE = [
 function reportLockOut(
   context: CommandContext,
   removal: MemberOutcome,
-  members: ClusterStatusResponse['members'],
+  { members, warnings }: ClusterStatusResponse,
 ): undefined {
   const { authorities } = removal
   if (authorities === undefined) throw incompleteStreamError()
@@ -179,6 +179,8 @@ function reportLockOut(
   const steps = [
     away.length > 0 &&
       `start ${away.join(', ')} soon: an offline member keeps trusting the lost machine until it has caught up`,
+    warnings.some(({ code }) => code === 'features-blocked') &&
+      "update all members: until then, the lost machine can still use the drive's relays and pose as its web address",
     ...removal.folderVaults.map(
       (name) =>
         `the vault '${name}' was a folder on the lost machine. Add a new vault, or if you still have that folder: dps-node vault set ${name} --location FOLDER`,

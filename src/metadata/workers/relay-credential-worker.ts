@@ -34,9 +34,7 @@ export function relayCredentialWorker(components: LeaderWorkerComponents): Paced
     const lockedOut = removed.map(({ incarnation }) => incarnation)
     for (const { credential, changes, ...rest } of relays) {
       if (lockedOut.every((each) => changes?.lockedOut.includes(each))) continue
-      const former = [...(changes?.former ?? []), credential]
-      // The first one stays, because it is the only one that a relay of 0.5.0 ever accepts.
-      if (former.length > FORMER_CREDENTIALS_MAX) former.splice(1, 1)
+      const former = [...(changes?.former ?? []), credential].slice(-FORMER_CREDENTIALS_MAX)
       const fresh = new Uint8Array(randomBytes(credential.length))
       const relay = { ...rest, credential: fresh, changes: { former, lockedOut } }
       await metadata.execute(

@@ -23,7 +23,7 @@ export interface AttachRequest {
   secret: Uint8Array
   /** Empty if the code is only to be checked. */
   credential: Uint8Array
-  /** The credentials that this one has replaced, starting with the first. */
+  /** The most recent credentials that this one has replaced. */
   changes?: { former: readonly Uint8Array[] } | undefined
 }
 

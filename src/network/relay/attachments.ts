@@ -71,13 +71,17 @@ const REFUSALS: Record<Exclude<AttachVerdict, 'accepted'>, [ErrorCode, string, s
   ],
 }
 
+const NOT_CHANGED = [
+  'NOT_FOUND',
+  "refuses the drive's new secret, so a removed machine may still be using it",
+  "ask the relay's operator to update dps-node, or else to revoke your code and send a new one",
+] as const
+
 interface Attachment {
   grant: RelayGrant
   worker: PacedWorker
   connection?: Connection | undefined
   error?: DpsError | undefined
-  /** Whether the relay is too old to accept a changed credential, and was given the first one. */
-  usesFirstCredential?: boolean
 }
 
 /** Attaches this machine to each of the given relays, and retries for as long as one fails. */
@@ -158,14 +162,11 @@ export class RelayAttachments {
     return { name: relayName(relay), peerId, isConnected, problem: error?.message ?? '' }
   }
 
-  /** Reports the relays at which this machine can't be reached, or a removed one still can. */
+  /** Reports the relays at which this machine can't be reached. */
   facts(): Fact[] {
-    return [...this.#attachments.values()].flatMap((attachment): Fact[] => {
-      const { grant, error: cause, usesFirstCredential } = attachment
-      const subject = relayName(grant)
-      if (cause) return [{ code: 'relay-unreachable', subject, cause }]
-      return usesFirstCredential ? [{ code: 'relay-outdated', subject }] : []
-    })
+    return [...this.#attachments.values()].flatMap(({ grant, error: cause }) =>
+      cause ? [{ code: 'relay-unreachable' as const, subject: relayName(grant), cause }] : [],
+    )
   }
 
   /**
@@ -210,7 +211,10 @@ export class RelayAttachments {
     const { grant, worker, error: before } = attachment
     const { log, onChange, onAttached } = this.#parts
     try {
-      const connection = await this.#present(attachment, signal)
+      // A circuit can arrive before the verdict does.
+      const connection = await this.#ask(grant, { signal }, (open) => {
+        attachment.connection = open
+      })
       attachment.error = undefined
       const reattach = () => worker.wakeWithin(RETRY.retryMinMs)
       connection.addEventListener('close', reattach)
@@ -224,26 +228,6 @@ export class RelayAttachments {
       throw thrown
     } finally {
       if (attachment.error?.code !== before?.code) onChange()
-    }
-  }
-
-  /** Presents the current credential, and then the first one if the relay refuses that. */
-  async #present(attachment: Attachment, signal: AbortSignal): Promise<Connection> {
-    const { grant } = attachment
-    // A circuit can arrive before the verdict does.
-    const onConnected = (open: Connection) => {
-      attachment.connection = open
-    }
-    attachment.usesFirstCredential = false
-    try {
-      return await this.#ask(grant, { signal }, onConnected)
-    } catch (error) {
-      const [credential] = grant.changes?.former ?? []
-      if (credential === undefined || toDpsError(error).code !== 'NOT_FOUND') throw error
-      const first = { ...grant, credential, changes: undefined }
-      const connection = await this.#ask(first, { signal }, onConnected)
-      attachment.usesFirstCredential = true
-      return connection
     }
   }
 
@@ -276,7 +260,7 @@ export class RelayAttachments {
       },
     )
     if (verdict === 'accepted') return connection!
-    const [code, what, hint] = REFUSALS[verdict]
+    const [code, what, hint] = verdict === 'used' && grant.changes ? NOT_CHANGED : REFUSALS[verdict]
     const error = new DpsError(code, `${relay} ${what}`, { hint })
     connection!.abort(error)
     throw error
