@@ -4,11 +4,13 @@ import { expect, onTestFinished, test } from 'vitest'
 import { systemTime } from '../../src/base/index.js'
 import { cidOfBytes } from '../../src/content/index.js'
 import {
+  applyRetentionSettings,
   folderPolicyWorker,
   isPublic,
   pastVersions,
   policyAt,
   policyUses,
+  retentionSettingsOf,
 } from '../../src/metadata/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { SoloMetadata } from '../support/namespace.js'
@@ -137,4 +139,20 @@ test('folder policies: a new leader ends the public access to a folder that is i
     ...['default', 'default', '5-copies from /site/strict'],
   ])
   expect(exposed()).toEqual([])
+})
+
+test("folder policies: a backup's settings restore redundancy, but no public access", async () => {
+  const { metadata, state, apply, shown } = await leader()
+  const policies = { '/site': 'public', '/mirror': 'wide', '/work': '4+2' }
+  state.run({ type: 'setPolicy', name: 'wide', policy: { needed: 1, shards: 5, announce: true } })
+  for (const [path, policy] of Object.entries(policies)) {
+    putText(state, `${path}/a`, path)
+    await apply(path, policy)
+  }
+  const saved = retentionSettingsOf(state)
+  for (const path of Object.keys(policies)) await apply(path, 'default')
+  expect(await applyRetentionSettings(metadata, saved)).toEqual([])
+  expect(await shown('/site/a', '/mirror/a', '/work/a')).toEqual([
+    ...['default', '5-copies from /mirror', '4+2 from /work'],
+  ])
 })

@@ -5,6 +5,7 @@
 import { toDpsError } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
 import type { Command } from '../commands/index.js'
+import { isPublicPolicy, privateCounterpart } from '../contents/index.js'
 import { type DirectoryId, folderPolicies, quotas, undoWindows } from '../namespace/index.js'
 import { type RetentionRule, retentionOf } from '../seals/index.js'
 import type { Getter } from '../state-machine/index.js'
@@ -32,19 +33,24 @@ export function retentionSettingsOf(state: Getter): KeepingRules {
 
 /**
  * Applies saved settings to a rebuilt cluster, skipping the settings of folders that no longer
- * exist.
+ * exist. Public folders become private, because their public access may have ended since.
  *
  * @returns an error message for each setting that was rejected
  */
 export async function applyRetentionSettings(
-  metadata: Pick<Metadata, 'execute'>,
+  metadata: Pick<Metadata, 'execute' | 'read'>,
   rules: KeepingRules,
 ): Promise<string[]> {
   const at = (directoryId: DirectoryId) => ({ place: { directoryId, names: [] } })
+  const view = await metadata.read({ stale: true })
+  const policies = rules.policies.map(([id, name]): Command => {
+    const policy = isPublicPolicy(view, name) ? privateCounterpart(view, name) : name
+    return { type: 'applyPolicy', ...at(id), policy }
+  })
   const commands: Command[] = [
     { type: 'setRetention', ...rules.retention, lockMs: 0 },
     { type: 'setUndoWindow', windowMs: rules.undoWindowMs },
-    ...rules.policies.map(([id, policy]): Command => ({ type: 'applyPolicy', ...at(id), policy })),
+    ...policies,
     ...rules.quotas.map(
       ([id, limitBytes]): Command => ({ type: 'setQuota', ...at(id), limitBytes }),
     ),
