@@ -14,6 +14,7 @@ import {
   type MetadataClientInit,
   type MetadataMachine,
 } from '../../src/metadata/index.js'
+import { statEntry } from '../../src/metadata/namespace/index.js'
 import { decodeEntry, encodeEntry, encodeProposal } from '../../src/metadata/state-machine/codec.js'
 import { rangeOf } from '../../src/metadata/state-machine/keys.js'
 import {
@@ -560,6 +561,18 @@ describe('client: leaders', () => {
       for (let n = 0; n < 470; n++) await create(['a', ...LONG])
       await expect(create(['a'], 'mira', mira)).rejects.toThrow("the paths of the drive's tokens")
       await metadata.execute(REMOVE)
+    })
+
+    test("of several users can't keep another one from moving a folder", async () => {
+      const { metadata, create, addUser } = await drive()
+      for (const name of ['ann', 'bob', 'cai', 'dan', 'eve']) {
+        const user = await addUser(name)
+        const all = Array.from({ length: 70 }, () => create(['a', 'b', ...LONG], name, user))
+        await Promise.allSettled(all)
+      }
+      const move = { type: 'rename', from: at('a', 'b'), to: at('a', 'c'), into: false } as const
+      await metadata.execute(move, await addUser('zoe'))
+      expect(statEntry(await metadata.read(), at('a', 'c')).kind).toBe('directory')
     })
 
     test("can't grow beyond a user's limit through that user's move", async () => {

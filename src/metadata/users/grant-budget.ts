@@ -11,16 +11,16 @@ import {
   type AffectedGrants,
   BYTES_PER_STORED_BYTE,
   COST_BYTES_MAX,
-  costOfHolder,
   costOfPath,
+  costOfToken,
   RECORD_BYTES,
 } from './grant-cost.js'
 import { chainOf, readGrants } from './grants.js'
-import { credentialKey, listTokens, TOKENS, tokenKey, USERS } from './records.js'
+import { credentialKey, listTokens, TOKENS, USERS } from './records.js'
 
 /** What it may cost to move all of one user's tokens. */
 const USER_BYTES_MAX = COST_BYTES_MAX / 4
-/** What it may cost to remove everybody's tokens. The rest is left for users and S3 keys. */
+/** What it may cost to move everybody's tokens. The rest is left for users and S3 keys. */
 const TOTAL_BYTES_MAX = COST_BYTES_MAX * 0.7
 /** Moves may exceed the limits by this factor, so that they still work once creating has stopped. */
 const MOVE_ALLOWANCE = 1.25
@@ -30,20 +30,19 @@ export interface GrantGrowth {
   user: string
   /** Added to the cost of moving all of that user's tokens. */
   userBytes: number
-  /** Added to the cost of removing everybody's tokens. */
+  /** Added to the cost of moving everybody's tokens. */
   totalBytes: number
   isMove: boolean
 }
 
 /** Returns the cost that a new token adds. */
 export function growthByToken(token: { user: string; paths: readonly string[] }): GrantGrowth {
-  let totalBytes = 2 * RECORD_BYTES
-  let indexBytes = 0
+  let bytes = 2 * RECORD_BYTES
   for (const path of token.paths) {
-    totalBytes += RECORD_BYTES + 2 * BYTES_PER_STORED_BYTE * Buffer.byteLength(path)
-    indexBytes += 2 * costOfPath(path)
+    bytes += RECORD_BYTES + 2 * BYTES_PER_STORED_BYTE * Buffer.byteLength(path)
+    bytes += 2 * costOfPath(path)
   }
-  return { user: token.user, userBytes: totalBytes + indexBytes, totalBytes, isMove: false }
+  return { user: token.user, userBytes: bytes, totalBytes: bytes, isMove: false }
 }
 
 /** Returns the cost that a user adds by moving grants, or undefined if no token's path changes. */
@@ -64,10 +63,11 @@ export function growthByMove(
       if (after === grant.path) continue
       // The new path is stored twice, and one of the two copies of the old path is kept.
       const stored = 2 * Buffer.byteLength(after) - Buffer.byteLength(grant.path)
-      const bytes = BYTES_PER_STORED_BYTE * stored
+      const bytes =
+        BYTES_PER_STORED_BYTE * stored + 2 * (costOfPath(after) - costOfPath(grant.path))
       growth.isMove = true
       growth.totalBytes += bytes
-      if (isOwn) growth.userBytes += bytes + 2 * (costOfPath(after) - costOfPath(grant.path))
+      if (isOwn) growth.userBytes += bytes
     }
   }
   return growth.isMove ? growth : undefined
@@ -91,11 +91,9 @@ export async function checkGrowth(
     if (other.user === growth.user) userBytes += Math.max(0, other.userBytes)
   }
   for (const { id, user } of await listTokens(view, options)) {
-    const bytes = costOfHolder(view, tokenKey(id))
+    const bytes = costOfToken(view, id)
     totalBytes += bytes
-    if (user !== growth.user) continue
-    userBytes += bytes
-    for (const { path } of readGrants(view, tokenKey(id)) ?? []) userBytes += 2 * costOfPath(path)
+    if (user === growth.user) userBytes += bytes
   }
   const factor = growth.isMove ? MOVE_ALLOWANCE : 1
   const isOwn = growth.userBytes > 0 && userBytes > USER_BYTES_MAX * factor

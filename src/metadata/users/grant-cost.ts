@@ -18,6 +18,7 @@ import {
   movedPath,
   readGrants,
 } from './grants.js'
+import { tokenKey } from './records.js'
 
 /** What one command may need. It is a third of the smallest memory budget. */
 export const COST_BYTES_MAX = 80_000_000
@@ -122,8 +123,15 @@ export function tooManyGrants(state: Getter, affected: AffectedGrants): DpsError
   return undefined
 }
 
+/** Returns the memory for moving all of a token's paths, which is more than revoking it takes. */
+export function costOfToken(state: Getter, id: string): number {
+  let bytes = costOfHolder(state, tokenKey(id))
+  for (const { path } of readGrants(state, tokenKey(id)) ?? []) bytes += 2 * costOfPath(path)
+  return bytes
+}
+
 /** Returns the memory for updating a holder whose paths stay the same, as in a removal. */
-export function costOfHolder(state: Getter, holder: KeyText): number {
+function costOfHolder(state: Getter, holder: KeyText): number {
   let bytes = RECORD_BYTES * (readGrants(state, holder)?.length ?? 0)
   for (const key of [holder, grantsKey(holder)])
     bytes += RECORD_BYTES + BYTES_PER_STORED_BYTE * (state.get(key)?.bytesMax ?? 0)
