@@ -186,6 +186,7 @@ export type UserControl = Pick<
   | 'catchUp'
   | 'auditRecords'
   | 'change'
+  | 'revoke'
   | 'onChange'
   | 'isRevoked'
   | 'isMissing'

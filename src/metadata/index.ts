@@ -438,7 +438,6 @@ export {
   secretHashOf,
   seesWholePast,
   starsFit,
-  TOKENS_REMOVED_MAX,
   tokenFrom,
   type User,
   type UserRole,

@@ -7,6 +7,7 @@ import {
   TIMER_MS_MAX,
   type Timers,
 } from '../../src/base/index.js'
+import { revokeTokens } from '../../src/metadata/client/revoke-tokens.js'
 import { encodeCommand } from '../../src/metadata/commands/table.js'
 import {
   type ClientReplica,
@@ -14,7 +15,6 @@ import {
   type MetadataClientInit,
   type MetadataMachine,
 } from '../../src/metadata/index.js'
-import { statEntry } from '../../src/metadata/namespace/index.js'
 import { decodeEntry, encodeEntry, encodeProposal } from '../../src/metadata/state-machine/codec.js'
 import { rangeOf } from '../../src/metadata/state-machine/keys.js'
 import {
@@ -22,6 +22,7 @@ import {
   SESSION_WINDOW,
   sessionKey,
 } from '../../src/metadata/state-machine/session-rules.js'
+import { listTokens } from '../../src/metadata/users/index.js'
 import { silentLog } from '../../src/observability/index.js'
 import { type NodeId, NotLeaderError, type ProposeResult } from '../../src/raft/index.js'
 import type { Proposal } from '../../src/wire/state/types.js'
@@ -555,24 +556,13 @@ describe('client: leaders', () => {
       await metadata.execute({ ...REMOVE, place: at('c') })
     })
 
-    test("of all users can't keep the owner from removing a folder", async () => {
+    test("of all users can't keep anybody from moving or removing a folder", async () => {
       const { metadata, create, addUser } = await drive()
       const mira = await addUser('mira')
-      for (let n = 0; n < 470; n++) await create(['a', ...LONG])
+      for (let n = 0; n < 160; n++) await create(['a', ...LONG])
       await expect(create(['a'], 'mira', mira)).rejects.toThrow("the paths of the drive's tokens")
-      await metadata.execute(REMOVE)
-    })
-
-    test("of several users can't keep another one from moving a folder", async () => {
-      const { metadata, create, addUser } = await drive()
-      for (const name of ['ann', 'bob', 'cai', 'dan', 'eve']) {
-        const user = await addUser(name)
-        const all = Array.from({ length: 70 }, () => create(['a', 'b', ...LONG], name, user))
-        await Promise.allSettled(all)
-      }
-      const move = { type: 'rename', from: at('a', 'b'), to: at('a', 'c'), into: false } as const
-      await metadata.execute(move, await addUser('zoe'))
-      expect(statEntry(await metadata.read(), at('a', 'c')).kind).toBe('directory')
+      await metadata.execute({ type: 'rename', from: at('a'), to: at('c'), into: false })
+      await metadata.execute({ ...REMOVE, place: at('c') })
     })
 
     test("can't grow beyond a user's limit through that user's move", async () => {
@@ -587,7 +577,7 @@ describe('client: leaders', () => {
       await metadata.execute({ ...move, to: at('a', 'c') }, mira)
     })
 
-    test('are checked before a restore from the trash or the history', async () => {
+    test('are checked before an expiry or a restore, and are revoked in parts', async () => {
       const { group, metadata, create } = await drive()
       await metadata.execute({ ...REMOVE, by: 'me' })
       for (let n = 0; n < 700; n++) await create(['a', ...LONG])
@@ -597,9 +587,14 @@ describe('client: leaders', () => {
       for (const command of [
         { type: 'restore', items: [{ past: 1 }] },
         { type: 'bringBack', items, by: 'me' },
+        { type: 'expire', entries: [{ directoryId: 0, name: 'a' }] },
       ] as const)
         await expect(metadata.execute(command), command.type).rejects.toMatchObject(FULL)
       expect(group.proposals).toHaveLength(proposed)
+
+      const ids = async () => (await listTokens(await metadata.read())).map(({ id }) => id)
+      await revokeTokens(metadata, await ids(), {})
+      expect([await ids(), group.proposals.length - proposed > 1]).toEqual([[], true])
     })
   })
 

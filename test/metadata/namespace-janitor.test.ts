@@ -1,5 +1,6 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest'
+import { DpsError } from '../../src/base/index.js'
 import { Lifecycle } from '../../src/base/lifecycle.js'
 import { isOnlyCopy, onlyCopiesOf } from '../../src/metadata/cluster/only-copies.js'
 import { encodeCommand } from '../../src/metadata/commands/table.js'
@@ -16,6 +17,7 @@ import {
 } from '../../src/metadata/index.js'
 import { usageOf } from '../../src/metadata/namespace/usage.js'
 import { RETAINED, RETAINED_KEY, retainedBlocks } from '../../src/metadata/seals/retention.js'
+import { PREFIX } from '../../src/metadata/state-machine/index.js'
 import { bytesOfKey } from '../../src/metadata/state-machine/keys.js'
 import { silentLog } from '../../src/observability/index.js'
 import { eventually } from '../support/temp.js'
@@ -93,6 +95,28 @@ function fill(state: NamespaceState, path: string, files: number): void {
 }
 
 describe('janitor', () => {
+  test('an entry whose expiry is refused does not keep the others from expiring', async () => {
+    const metadata = new FakeMetadata()
+    const { state } = metadata
+    for (const path of ['/a', '/b', '/c']) {
+      putText(state, path, path)
+      state.run({ type: 'setExpiry', place: place(path), ttlMs: 1 })
+    }
+    state.timeMs += 1000
+    const execute = metadata.execute.bind(metadata)
+    metadata.execute = async (command) => {
+      const isRefused =
+        command.type === 'expire' && command.entries.some(({ name }) => name === 'a')
+      if (isRefused) throw new DpsError('RESOURCE_EXHAUSTED', 'too many tokens')
+      return execute(command)
+    }
+    const workers = janitor(metadata).janitor
+    await workers.start()
+    await eventually('the others have expired', () => state.keys(PREFIX.expiries).length === 1)
+    await workers.stop()
+    expect(statEntry(state, place('/a')).kind).toBe('file')
+  })
+
   test('a removed folder is pruned completely, with commands of limited size', async () => {
     const metadata = new FakeMetadata()
     const { state } = metadata

@@ -22,7 +22,6 @@ import {
   linkQuota,
   rightsOfUser,
   type ShareKind,
-  TOKENS_REMOVED_MAX,
   type User,
   type UserRole,
   withinParents,
@@ -360,10 +359,8 @@ export function accessService(
             hint: 'list the tokens with: dps-node token ls',
           })
         }
-        // Descendants beyond the per-command limit also stop working once their ancestor is gone.
-        const ids = withDescendants([id], tokens).slice(0, TOKENS_REMOVED_MAX)
         call.outlivesRights = true
-        await people.change({ type: 'removeTokens', ids }, call.options)
+        await people.revoke(withDescendants([id], tokens), call.options)
         return {}
       },
     },

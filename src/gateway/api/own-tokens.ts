@@ -1,7 +1,6 @@
 /** Determines which tokens and links a caller may view, change and revoke. */
 
-import { batches } from '../../base/index.js'
-import { type AccessToken, limitedBy, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
+import { type AccessToken, limitedBy } from '../../metadata/index.js'
 import { canSee, type Principal } from '../access/principal.js'
 import type { UserControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
@@ -90,7 +89,7 @@ export function withDescendants(
  */
 export async function revokeTokensOf(
   user: string,
-  people: Pick<UserControl, 'tokens' | 'change'>,
+  people: Pick<UserControl, 'tokens' | 'revoke'>,
   { principal, options: { signal, actor } }: ApiCall,
 ): Promise<AccessToken[]> {
   const tokens = await people.tokens({ signal })
@@ -107,8 +106,6 @@ export async function revokeTokensOf(
   const ids = new Set(withDescendants([...ended.keys()], tokens))
   // Omit the caller's credential, because the preceding change has already checked it and may have
   // revoked it.
-  for await (const batch of batches([...ids], TOKENS_REMOVED_MAX)) {
-    await people.change({ type: 'removeTokens', ids: batch }, { signal, actor })
-  }
+  await people.revoke([...ids], { signal, actor })
   return tokens.filter(({ id }) => ids.has(id))
 }

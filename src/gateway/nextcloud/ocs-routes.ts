@@ -4,7 +4,7 @@
  */
 import { DpsError, ERROR_CODES, UNKNOWN_FREE_BYTES } from '../../base/index.js'
 import { UPLOAD_HASH_TYPES } from '../../drive/index.js'
-import { ROOT_DIRECTORY, TOKENS_REMOVED_MAX } from '../../metadata/index.js'
+import { ROOT_DIRECTORY } from '../../metadata/index.js'
 import { loginNameOf } from '../access/app-logins.js'
 import type { ApiCall } from '../api/api-call.js'
 import { withDescendants } from '../api/own-tokens.js'
@@ -53,7 +53,7 @@ const CAPABILITIES = {
 }
 
 export interface OcsComponents extends Pick<DavComponents, 'namespace' | 'quotas' | 'policies'> {
-  people: Pick<UserControl, 'token' | 'tokens' | 'change'>
+  people: Pick<UserControl, 'token' | 'tokens' | 'revoke'>
 }
 
 /**
@@ -184,11 +184,8 @@ async function logOut({ people }: OcsComponents, call: ApiCall): Promise<[]> {
   if (people.token(token)?.device !== 'joined') {
     throw new DpsError('PERMISSION_DENIED', `${name} is not a device`)
   }
-  const ids = withDescendants([token], await people.tokens(call.options)).slice(
-    0,
-    TOKENS_REMOVED_MAX,
-  )
+  const ids = withDescendants([token], await people.tokens(call.options))
   call.outlivesRights = true
-  await people.change({ type: 'removeTokens', ids }, call.options)
+  await people.revoke(ids, call.options)
   return []
 }

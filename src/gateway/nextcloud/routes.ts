@@ -21,7 +21,7 @@ export interface NextcloudComponents
     Pick<PreviewComponents, 'sendThumbnail'> {
   logins: BasicLogins
   quotas: Pick<QuotaControl, 'space' | 'sizeOf'>
-  people: Pick<UserControl, 'token' | 'tokens' | 'change'>
+  people: Pick<UserControl, 'token' | 'tokens' | 'change' | 'revoke'>
   devices: Pick<DeviceControl, 'clusterId' | 'reported'>
   rollbacks: Pick<RollbackControl, 'latest'>
 }

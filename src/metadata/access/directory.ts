@@ -3,6 +3,7 @@
 import type { AbortOptions } from '../../base/index.js'
 import { type AuditRecord, listAuditRecords } from '../audit/index.js'
 import type { ExecuteOptions, Metadata } from '../client/index.js'
+import { revokeTokens } from '../client/index.js'
 import type { CommandOf, ResultOf } from '../commands/index.js'
 import { CLUSTER_KEY, readCluster } from '../members/index.js'
 import { publicAccessKey, s3BucketName } from '../namespace/index.js'
@@ -166,6 +167,11 @@ export class AccessDirectory {
       await revokeLostLinks(metadata, await metadata.read(abort), abort)
     }
     return await metadata.execute(command, options)
+  }
+
+  /** Revokes any number of tokens, links and devices. See {@link revokeTokens}. */
+  revoke(ids: readonly string[], options: ExecuteOptions): Promise<void> {
+    return revokeTokens(this.#components.metadata, ids, options)
   }
 
   /**

@@ -29,7 +29,8 @@ export class GrantGuard {
   ): GrantGrowth | undefined {
     const { type } = command
     if (type === 'createToken') return caller && growthByToken(command)
-    if (type !== 'rename' && type !== 'remove' && type !== 'restore' && type !== 'bringBack')
+    const isRemoval = type === 'remove' || type === 'expire'
+    if (!isRemoval && type !== 'rename' && type !== 'restore' && type !== 'bringBack')
       return undefined
     let refusal: DpsError | undefined
     try {

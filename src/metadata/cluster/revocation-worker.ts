@@ -10,12 +10,12 @@
 import { type AbortOptions, PacedWorker } from '../../base/index.js'
 import type { WorkerComponents } from '../../observability/index.js'
 import type { StateClient } from '../client/index.js'
+import { revokeTokens } from '../client/index.js'
 import type { MemberKeys } from '../history/index.js'
 import { type ListedCredential, PRUNE_IDS_MAX, readNode } from '../members/index.js'
 import { entryIn, namesInPath, ROOT_DIRECTORY, withdrawalOf } from '../namespace/index.js'
 import { historyKeyId } from '../seals/index.js'
 import type { View } from '../state-machine/index.js'
-import { TOKENS_REMOVED_MAX } from '../users/index.js'
 import type { ClusterMembership } from './membership.js'
 import { planRevocation } from './revocation-plan.js'
 
@@ -69,7 +69,7 @@ export function revocationWorker(components: RevocationWorkerComponents): PacedW
   }
 
   /**
-   * Revokes the given credentials. Invitations and tokens are revoked one batch at a time, so some
+   * Revokes the given credentials. Invitations are revoked one batch at a time, so some
    * may be left for the next step.
    */
   async function revoke(
@@ -83,8 +83,7 @@ export function revocationWorker(components: RevocationWorkerComponents): PacedW
     const invitations = idsOf('invitation').slice(0, PRUNE_IDS_MAX)
     if (invitations.length > 0)
       await metadata.execute({ type: 'endInvitations', ids: invitations }, options)
-    const tokens = idsOf('token', 'link').slice(0, TOKENS_REMOVED_MAX)
-    if (tokens.length > 0) await metadata.execute({ type: 'removeTokens', ids: tokens }, options)
+    await revokeTokens(metadata, idsOf('token', 'link'), options)
     for (const name of idsOf('user')) await metadata.execute({ type: 'resetUser', name }, options)
     for (const id of idsOf('s3-key')) await metadata.execute({ type: 'removeS3Key', id }, options)
     for (const path of idsOf('public-bucket')) {

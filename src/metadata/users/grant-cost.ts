@@ -5,7 +5,7 @@
  */
 
 import { DpsError, pathNames } from '../../base/index.js'
-import type { BringBack, Grant, Place, RestoreItem } from '../../wire/state/types.js'
+import type { BringBack, EntryName, Grant, Place, RestoreItem } from '../../wire/state/types.js'
 import { idOf, isInScope, pastVersionOf, pathAt, TARGET_BYTES_MAX } from '../namespace/index.js'
 import { type Getter, type KeyText, StateTransaction } from '../state-machine/index.js'
 import { restoredFolderIds } from './follow-changes.js'
@@ -31,6 +31,7 @@ export const BYTES_PER_STORED_BYTE = 4
 export type FolderChange =
   | { type: 'rename'; from: Place; to: Place; into: boolean }
   | { type: 'remove'; place: Place }
+  | { type: 'expire'; entries: readonly EntryName[] }
   | { type: 'restore'; items: readonly RestoreItem[] }
   | ({ type: 'bringBack' } & BringBack)
 
@@ -61,7 +62,10 @@ export function affectedGrants(state: Getter, change: FolderChange): AffectedGra
   }
   let pathAfter = (grant: Grant) => grant.path
   if (change.type === 'remove') addAt(pathAt(state, change.place))
-  else if (change.type === 'rename') {
+  else if (change.type === 'expire') {
+    for (const { directoryId, name } of change.entries)
+      addAt(pathAt(state, { directoryId, names: [name] }))
+  } else if (change.type === 'rename') {
     const { from, to, into } = change
     const source = pathAt(state, from)
     addAt(source)

@@ -4,7 +4,8 @@
  * expired.
  */
 
-import { CLOCK_TOLERANCE_MS, confirmedNow } from '../../base/index.js'
+import { CLOCK_TOLERANCE_MS, confirmedNow, toDpsError } from '../../base/index.js'
+import type { EntryName } from '../../wire/state/types.js'
 import { abandonedLocks } from '../locks/index.js'
 import {
   CLOSE_TRANSACTIONS_MAX,
@@ -121,9 +122,25 @@ export function namespaceJanitor(components: LeaderWorkerComponents & VersionExp
       expiresAtMs <= confirmedNow(clock, expirySetMs.get(key))
     const due = await expiredEntries(view, { nowMs, isDue, limit: EXPIRED_MAX, ...options })
     const { entries, nextMs } = due
-    if (entries.length > 0) await metadata.execute({ type: 'expire', entries }, options)
+    if (entries.length > 0) await expireEntries(entries, options)
     // Wait at most `INTERVAL_MS`, because the clock may be corrected in the meantime.
     return nextMs === undefined ? undefined : Math.min(INTERVAL_MS, nextMs - nowMs)
+  }
+
+  /** Halves a batch that affects too many grants. One refused entry doesn't hold up the others. */
+  async function expireEntries(
+    entries: readonly EntryName[],
+    options: { signal: AbortSignal },
+  ): Promise<void> {
+    try {
+      await components.metadata.execute({ type: 'expire', entries }, options)
+    } catch (error) {
+      if (entries.length === 1 || toDpsError(error).code !== 'RESOURCE_EXHAUSTED') throw error
+      const half = entries.length >> 1
+      await expireEntries(entries.slice(0, half), options).finally(() =>
+        expireEntries(entries.slice(half), options),
+      )
+    }
   }
 
   async function sweep(options: { signal: AbortSignal }): Promise<number> {

@@ -1,9 +1,9 @@
 /** Runs on the leader: revokes the links whose creator has lost the shared folder or file. */
 
 import type { AbortOptions, PacedWorker } from '../../base/index.js'
-import type { StateClient } from '../client/index.js'
+import { revokeTokens, type StateClient } from '../client/index.js'
 import { PREFIX, type View } from '../state-machine/index.js'
-import { listLostLinks, TOKENS_REMOVED_MAX } from '../users/index.js'
+import { listLostLinks } from '../users/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 /** Creates the leader's worker that looks for such links whenever a permission has changed. */
@@ -22,13 +22,9 @@ export function linkSweeper(components: LeaderWorkerComponents): PacedWorker {
 
 /** Revokes the links that `view` shows to be lost. It is idempotent. */
 export async function revokeLostLinks(
-  metadata: Pick<StateClient, 'execute'>,
+  metadata: Pick<StateClient, 'execute' | 'read'>,
   view: View,
   options: AbortOptions,
 ): Promise<void> {
-  const lost = await listLostLinks(view, options)
-  while (lost.length > 0) {
-    const ids = lost.splice(0, TOKENS_REMOVED_MAX)
-    await metadata.execute({ type: 'removeTokens', ids }, options)
-  }
+  await revokeTokens(metadata, await listLostLinks(view, options), options)
 }

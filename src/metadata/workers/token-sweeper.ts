@@ -4,13 +4,8 @@
  */
 
 import { confirmedNow, type PacedWorker } from '../../base/index.js'
-import {
-  type AccessToken,
-  hasQuestionExpired,
-  listQuestions,
-  listTokens,
-  TOKENS_REMOVED_MAX,
-} from '../users/index.js'
+import { revokeTokens } from '../client/index.js'
+import { type AccessToken, hasQuestionExpired, listQuestions, listTokens } from '../users/index.js'
 import { type LeaderWorkerComponents, leaderWorker } from './leader-worker.js'
 
 const INTERVAL_MS = 60 * 60_000
@@ -34,8 +29,7 @@ export function tokenSweeper(components: LeaderWorkerComponents): PacedWorker {
   async function sweep(options: { signal: AbortSignal }): Promise<number> {
     const { metadata, clock } = components
     const tokens = await listTokens(await metadata.read(options), options)
-    const ids = unneededTokens(tokens, confirmedNow(clock) - KEPT_MS).slice(0, TOKENS_REMOVED_MAX)
-    if (ids.length > 0) await metadata.execute({ type: 'removeTokens', ids }, options)
+    await revokeTokens(metadata, unneededTokens(tokens, confirmedNow(clock) - KEPT_MS), options)
     for (const [user, questions] of await listQuestions(await metadata.read(options), options)) {
       const expired = questions.filter((one) => hasQuestionExpired(one, confirmedNow(clock)))
       const ids = expired.map(({ id }) => id)
