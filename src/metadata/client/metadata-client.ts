@@ -66,6 +66,7 @@ import {
   WRITABLE_LEVEL,
 } from '../state-machine/index.js'
 import { type ClientSession, CurrentSession } from './client-session.js'
+import { needsEarlyWithdrawal, withdrawEarly } from './early-withdrawal.js'
 import { GrantGuard } from './grant-guard.js'
 import { lostLogError } from './lost-log.js'
 import { explainNoQuorum, type QuorumLoss } from './no-quorum.js'
@@ -380,6 +381,7 @@ export class MetadataClient implements Part, ProposalReceiver {
     const level = this.#level()
     const encoded = encodeCommand(command, level)
     const growth = this.#grants.check(this.#replica?.machine, command, options.caller)
+    if (needsEarlyWithdrawal(command, level)) await withdrawEarly(this, command, options)
     const deadline = this.#deadline(options)
     try {
       if (growth) await this.#grants.reserve(growth, () => this.read(options), options)

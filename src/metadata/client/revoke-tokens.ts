@@ -8,7 +8,7 @@ import type { ExecuteOptions, StateClient } from './metadata-client.js'
  * caller, because it may revoke the caller's own token.
  */
 export async function revokeTokens(
-  metadata: Pick<StateClient, 'execute' | 'read'>,
+  metadata: StateClient,
   tokens: readonly string[],
   options: ExecuteOptions,
 ): Promise<void> {

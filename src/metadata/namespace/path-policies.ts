@@ -142,15 +142,14 @@ export async function publicPaths(
 }
 
 /**
- * Yields the removed folders that have a public policy, and pages of the files in removed folders
- * that are public by themselves.
+ * Yields the folders that have a public policy, and pages of the files that are public by
+ * themselves, in the folders for which `isRemoved` is true. By default, those are the detached ones.
  */
 export async function* removedPublicEntries(
   view: View,
   options: AbortOptions,
+  isRemoved = (directoryId: DirectoryId) => pathAt(view, { directoryId, names: [] }) === undefined,
 ): AsyncGenerator<{ directoryId: DirectoryId; names: string[] }> {
-  const isRemoved = (directoryId: DirectoryId) =>
-    pathAt(view, { directoryId, names: [] }) === undefined
   for (const [directoryId, policy] of folderPolicies(view)) {
     if (isPublicPolicy(view, policy) && isRemoved(directoryId)) yield { directoryId, names: [] }
   }

@@ -22,7 +22,7 @@ export function linkSweeper(components: LeaderWorkerComponents): PacedWorker {
 
 /** Revokes the links that `view` shows to be lost. It is idempotent. */
 export async function revokeLostLinks(
-  metadata: Pick<StateClient, 'execute' | 'read'>,
+  metadata: StateClient,
   view: View,
   options: AbortOptions,
 ): Promise<void> {

@@ -1,9 +1,10 @@
 // @module-tag slow
-/** Credentials and password resets while the node or another member still runs 0.5.0. */
+/** Credentials, password resets and public folders while the node or another member still runs 0.5.0. */
 import { expect, test, vi } from 'vitest'
 import * as service from '../../../src/gateway/api/node-service.js'
 import { encodeCommand } from '../../../src/metadata/commands/table.js'
 import { MetadataClient } from '../../../src/metadata/index.js'
+import * as levels from '../../../src/metadata/state-machine/feature-level.js'
 import { cli } from '../../cli/support.js'
 import { startPeer } from '../../support/nodes.js'
 import { cleanUp } from '../../support/temp.js'
@@ -63,4 +64,23 @@ test('with an old member, the hints name commands that work meanwhile', async ()
     expect(code, command).toBe(1)
     expect((await run(hintedCommand(stderr))).code, stderr).toBe(0)
   }
+})
+
+test('with an old member, a public folder is withdrawn when it is removed', async () => {
+  const level = vi.spyOn(levels, 'usableFeatureLevel').mockReturnValue(4)
+  cleanUp(() => level.mockRestore())
+  const { client } = await startPeer('home')
+  const files = ['/top/site/a', '/top/own', '/kept']
+  await client.namespace.mkdir({ path: '/top/site', parents: true })
+  for (const path of files) await client.put({ text: path }, path)
+  for (const path of ['/top/site', '/top/own', '/kept'])
+    await client.durability.applyPolicy({ path, policy: 'public' })
+  const status = async () => (await client.node.status({})).publicPaths!
+  const removal = { path: '/top', recursive: true }
+  await expect(client.namespace.removePath({ ...removal, version: 1 })).rejects.toThrow()
+  expect((await status()).paths).toHaveLength(3)
+  await client.namespace.removePath(removal)
+  expect(await status()).toMatchObject({ paths: ['/kept'], hasRemoved: false })
+  await client.versions.restore({ path: '/top' })
+  expect((await status()).paths).toEqual(['/kept'])
 })
