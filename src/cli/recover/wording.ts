@@ -238,9 +238,9 @@ export function lossText(loss: RecoveryLoss): string {
     case 'own-changes':
       return 'any renames, removals and revocations that only this data directory has. Its newer files are kept'
     case 'since-snapshot':
-      return 'changes after that time, and what a vault does not contain: the trash, passwords, tokens, links, devices and S3 keys. Users who were removed since then come back, without a password'
+      return 'changes after that time, and what a vault does not contain: the trash, passwords, tokens, links, devices, S3 keys and public access. Users who were removed since then come back, without a password'
     case 'since-backup':
-      return 'if no other disk or machine is more recent, users, tokens, links and devices that were removed since the backup will work again, and so will old passwords'
+      return 'if no other disk or machine is more recent, users, tokens, links, devices and public access that were removed since the backup will work again, and so will old passwords'
     case 'not-on-disks':
       return loss.withoutVoters
         ? `changes that did not reach these disks, including revocations: ${REVOCATIONS_TEXT}. If another disk or machine returns with newer files, they are kept for you to import`

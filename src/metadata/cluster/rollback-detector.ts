@@ -31,9 +31,9 @@ const LEADER_GRACE_MS = 5_000
 const SKIPPED_MAX = 100
 
 const RESTORED =
-  'the drive was restored from a backup or copied; clients that have newer files will merge them. Devices, tokens and users that were removed since the backup have access again, so remove them again'
+  'the drive was restored from a backup or copied; clients that have newer files will merge them. Users, devices, tokens, links and public access that were removed since the backup work again, so remove them again'
 const MAYBE_RESTORED =
-  "this node can't tell whether its data directory is the original or a backup, because its file system may change inode numbers at each mount. As a precaution, clients will compare their files with the drive. If you did restore a backup, any devices, tokens and users that were removed since that backup must be removed again"
+  "this node can't tell whether its data directory is the original or a backup, because its file system may change inode numbers at each mount. As a precaution, clients will compare their files with the drive. If you did restore a backup, any users, devices, tokens, links and public access that were removed since that backup must be removed again"
 
 export interface RollbackDetectorComponents extends WorkerComponents {
   metadata: Metadata

@@ -20,7 +20,7 @@ export type TakeoverLoss =
 
 /** Describes the consequence of losing revocations. */
 export const REVOCATIONS_TEXT =
-  'users, tokens, links and devices that were removed since then will work again, and so will old passwords'
+  'users, tokens, links, devices and public access that were removed since then will work again, and so will old passwords'
 
 /** Formats the time of a change in UTC, because the machines may be in different time zones. */
 export function changeTimeText(timeMs: number): string {
