@@ -1,12 +1,13 @@
 // @module-tag slow
 /**
- * A property test: public access and links that have ended never return, whatever is restored,
- * imported or granted afterwards. It runs on a whole node. `SEEDS=100` tries more sequences.
+ * A property test: public access, links, tokens and devices that have ended never return, whatever
+ * is restored, imported, granted or recovered afterwards. It runs on a whole node. `SEEDS=100` tries more sequences.
  */
 import { join } from 'node:path'
 import { beforeAll, expect, test } from 'vitest'
 import { toDpsError } from '../../../src/base/index.js'
 import { ApiClient } from '../../../src/client/index.js'
+import { newWords, recipientOfNew } from '../../../src/vault/format/words.js'
 import { cli } from '../../cli/support.js'
 import { generator } from '../../metadata/random.js'
 import { collect } from '../../support/files.js'
@@ -46,6 +47,37 @@ async function editorsLink(name: string, path: string): Promise<string> {
   return secret
 }
 
+/** Creates a new user's device, token and link, and returns a function that tries all three. */
+async function credentials(name: string, path: string) {
+  await owner.access.setUser({ name, isNew: true, paths: [path] })
+  const { secret, device } = await owner.devices.addAppDevice({ user: name })
+  const client = new ApiClient({ ...peer.node.api, token: secret })
+  cleanUp(() => client.close())
+  const token = await client.access.createToken({ paths: [path] })
+  const link = await client.access.createToken({ share: 'view', paths: [path] })
+  const statuses = ({ node: { api } }: LocalPeer) => {
+    const read = (secret: string) =>
+      fetch(`${api.url}/v1/files${path}/a`, { headers: { authorization: `Bearer ${secret}` } })
+    const all = [read(secret), read(token.secret), fetch(`${api.url}/v1/shared/${link.secret}/a`)]
+    return Promise.all(all.map(async (response) => (await response).status))
+  }
+  expect(await statuses(peer)).toEqual([200, 200, 200])
+  return { ids: [link.token!.id, token.token!.id, device!.id], statuses }
+}
+
+/** Backs the drive up, and returns a function that rebuilds that backup on a new node. */
+async function backUp(name: string): Promise<() => Promise<LocalPeer>> {
+  const [words, options] = [newWords(), { location: join(tempDir(), name) }]
+  await owner.vaults.addVault({ name, options, recipient: await recipientOfNew(words) })
+  await collect(owner.vaults.runVaultTask({ name, task: 'backup' }))
+  await owner.vaults.removeVault({ name })
+  return async () => {
+    const rebuilt = await startPeer('rebuilt')
+    await collect(rebuilt.client.vaults.rebuildFromVault({ options, words }))
+    return rebuilt
+  }
+}
+
 const grant = (name: string, path: string, access: 'read' | 'write' | 'inherit') =>
   owner.access.setUser({ name, changes: [{ path, access }] })
 
@@ -82,10 +114,19 @@ test.each(SEEDS)('access that has ended never returns, with seed %i', async (see
     await owner.durability.applyPolicy({ path, policy: 'public' })
   const exposed = async () => (await Promise.all(cids.map(isPublic))).filter(Boolean).length
   await eventually('all files are public', async () => (await exposed()) === files.length)
+  const byRemoval = await credentials(`removed${seed}`, `${top}/shared`)
+  const byReset = await credentials(`reset${seed}`, `${top}/shared`)
+  const working = async (node: LocalPeer) =>
+    [...(await byRemoval.statuses(node)), ...(await byReset.statuses(node))].filter(
+      (status) => status !== 401,
+    )
+  const rebuild = seed === 1 ? await backUp('vault') : undefined
   const { height } = (await owner.history.seal({})).block!
   const history = join(tempDir(), 'history')
   await run('history', 'export', history)
 
+  for (const id of byRemoval.ids) await owner.access.removeToken({ id })
+  await owner.access.setUser({ name: `reset${seed}`, newPassword: true })
   const removed = [site, `${top}/docs`, `${top}/flyer`]
   for (const path of seed % 2 === 0 ? [top] : removed) await remove(path)
   await grant(name, `${top}/shared`, 'inherit')
@@ -112,8 +153,15 @@ test.each(SEEDS)('access that has ended never returns, with seed %i', async (see
     })
     const { paths } = (await owner.node.status({})).publicPaths!
     expect([paths, await exposed(), await statusOf(link)], log.join()).toEqual([[], 0, 401])
+    expect(await working(peer), log.join()).toEqual([])
   }
   expect((await owner.namespace.statPath({ path: `/imported${seed}${site}/a` })).policy).toBe(
     'default',
   )
+  if (rebuild === undefined) return
+  const rebuilt = await rebuild()
+  expect((await rebuilt.client.node.status({})).publicPaths!.paths).toEqual([])
+  for (const path of files)
+    expect((await rebuilt.client.namespace.statPath({ path })).policy, path).toBe('default')
+  expect(await working(rebuilt)).toEqual([])
 })
