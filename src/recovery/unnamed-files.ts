@@ -4,7 +4,7 @@
  * catalog, which has its CID but not its name.
  */
 import type { CID } from 'multiformats/cid'
-import { type AbortOptions, newerDataError, yieldEvery } from '../base/index.js'
+import { type AbortOptions, DpsError, newerDataError, yieldEvery } from '../base/index.js'
 import {
   cidOfBytes,
   decodeManifest,
@@ -114,7 +114,11 @@ export async function findUnnamedFiles(
     sizeBytes: 0,
     directoryId: ROOT_DIRECTORY,
   }
-  const names = { sizeBytes: () => totalBytes, stat: () => root, entries: () => entries.values() }
+  const stat = (path: string) => {
+    if (path === '/') return root
+    throw new DpsError('NOT_FOUND', `${path} does not exist`)
+  }
+  const names = { sizeBytes: () => totalBytes, stat, entries: () => entries.values() }
   return { ...found, files: new SavedFiles(names, blocks) }
 }
 
