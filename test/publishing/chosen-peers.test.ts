@@ -334,4 +334,19 @@ describe('names', () => {
       })
     }
   })
+
+  test('a name of 0.5.0 that has expired reveals no CID either', async () => {
+    const publisher = await new KeeperSwarm(BRISK_MS).add()
+    const old = { publisher: publisher.peerId, label }
+    const cid = await publisher.publish(0)
+    const terms = { ...old, cid, sequence: 1, version: 1, copies: 0, sizeBytes: 1_000 }
+    const expiry = { isTtl: true, expiresAtMs: Date.now() - DAY_MS }
+    const order = await signOrder({ ...terms, ...expiry }, publisher.sign)
+    await publisher.restart(new Map([[keyOf(order), rowOf(order)]]))
+    expect(await moveName(publisher, cid)).toMatchObject({ isGuessable: false })
+    const volunteer = await startVolunteer(publisher)
+    const shown = async () => (await volunteer.resolve(publisher, old))[0]
+    await expect.poll(async () => (await shown())!.cid.equals(cid)).toBe(false)
+    expect(await shown()).toMatchObject({ ...expiry, isEnded: false })
+  })
 })

@@ -583,10 +583,13 @@ export class KeptNames {
       if (order.isTtl) this.#updateIn(record, order.expiresAtMs - clock.now())
     } else {
       await this.#versions.endAll(record)
-      await own.concealEnd(order)
+      // An expired version is served until the clock is confirmed, and the name may not have ended.
+      const isServed = (await this.#versions.served(record)) !== undefined
+      if (isServed) this.#updateIn(record, MINUTE_MS)
+      else if (this.#hasEnded(order)) await own.concealEnd(order)
       // A friend forgets a name as it forgets any other order.
       const isFriend = order.publisher !== peerId && record.follow === undefined
-      if (isFriend && this.#isOld(order) && (await this.#versions.served(record)) === undefined) {
+      if (isFriend && this.#isOld(order) && !isServed) {
         await this.#release(record)
         this.#progress.delete(idOfName(order))
         return await book.deleteName(record)

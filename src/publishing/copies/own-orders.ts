@@ -125,13 +125,14 @@ export class OwnOrders {
   }
 
   /**
-   * Removes the CID from the end of a name without a secret. Anyone who guesses the label is shown
-   * that order, and the same content may be published again under another name.
+   * Removes the CID from the last order of a name without a secret, which must have been removed or have
+   * expired. Anyone who guesses the label is shown that order, and the same content may be published
+   * again under another name.
    */
   async concealEnd(order: CopyOrder): Promise<void> {
     const { book, peerId } = this.#components
     const cid = nameKey(nameOf(order))
-    const isRevealing = order.isEnded && !splitLabel(order.label).secret && !order.cid.equals(cid)
+    const isRevealing = !splitLabel(order.label).secret && !order.cid.equals(cid)
     if (order.publisher === peerId && isRevealing)
       await this.#amend(order, { cid, sizeBytes: 0 }, (next) => book.putName(next))
   }
