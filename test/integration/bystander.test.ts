@@ -1,12 +1,12 @@
 // @module-tag full
 /** A peer that takes part in the swarm, but was given no CID or ticket, can't fetch a byte. */
-import { randomBytes } from 'node:crypto'
+import { createHmac, randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { joinLabel } from '../../src/base/index.js'
 import { parseTicket } from '../../src/cli/api/ticket-codec.js'
-import { digestOf, discoveryKey, parseCid } from '../../src/content/index.js'
+import { digestOf, discoveryKey, parseCid, sha256 } from '../../src/content/index.js'
 import { Bystander } from '../support/bystander.js'
 import { publish, untilProvided } from '../support/commands.js'
 import { MIB } from '../support/data.js'
@@ -25,7 +25,7 @@ function randomFile(sizeBytes: number, path = join(tempDir(), 'file')) {
 
 /** Starts one bystander for each way of forging a proof, and connects them to the nodes. */
 async function bystandersAround(...nodes: TestNode[]): Promise<Bystander[]> {
-  const forgeries = ['random', 'reflected', 'relayed'] as const
+  const forgeries = ['random', 'reflected', 'relayed', 'none'] as const
   const bystanders = await Promise.all(forgeries.map((forgery) => Bystander.start(forgery)))
   for (const { host } of bystanders) for (const { addrs } of nodes) await host.connect(addrs[0]!)
   return bystanders
@@ -38,6 +38,16 @@ function untilReceived(bystanders: Bystander[], ...methods: string[]) {
     bystanders.every((bystander) => methods.every((method) => has(bystander, method))),
   )
 }
+
+/** Lists the methods of the received messages that contain one of the values. */
+function methodsWith(bystanders: Bystander[], ...values: (Uint8Array | string)[]): string[] {
+  return bystanders
+    .flatMap(({ received }) => received)
+    .filter(({ payload }) => values.some((it) => Buffer.from(payload).includes(Buffer.from(it))))
+    .map(({ method }) => method)
+}
+
+const digestIn = (cid: unknown) => digestOf(parseCid(String(cid)))
 
 async function expectNoLoot(bystanders: Bystander[], ...nodes: TestNode[]): Promise<void> {
   for (const bystander of bystanders)
@@ -77,13 +87,56 @@ test('bystander: publishing and fetching by CID reveal nothing that fetches a by
 
   // The attempts are real: a bystander that is told the CID finds something.
   const [told] = bystanders
-  told!.received.push({ protocol: '', method: 'a person', payload: parseCid(cid).bytes })
+  told!.received.push({ from: '', protocol: '', method: 'a person', payload: parseCid(cid).bytes })
   expect(await told!.loot(publisher.peerId)).toHaveLength(1)
+})
+
+test('bystander: having one file of a folder reveals nothing of the others', async () => {
+  const publisher = await spawnNode()
+  const reader = await spawnNode({ bootstrap: publisher.addrs })
+  await reader.connectedTo(publisher)
+  const bystander = await Bystander.start('none')
+  await bystander.host.connect(reader.addrs[0]!)
+  const photo = randomFile(100_000)
+  const secrets: Uint8Array[] = [sha256(photo.bytes)]
+  /** Publishes the photo beside a well-known file, and gives the reader only the manifests. */
+  const publishFolder = async () => {
+    const folder = tempDir()
+    writeFileSync(join(folder, 'photo'), photo.bytes)
+    const known: Bystander['chunks'][0] = randomFile(100_000, join(folder, 'known'))
+    bystander.chunks.push(known)
+    const { cid } = await publish(publisher, ['-r', folder])
+    const entries = jsonLines((await reader.ok(['ls', '--json', cid])).stdout)
+    for (const entry of entries) await reader.ok(['ls', String(entry.cid)])
+    secrets.push(digestIn(cid), digestIn(entries[1]!.cid))
+    return { cid, known }
+  }
+  const folders = [await publishFolder(), await publishFolder()] as const
+  await publisher.stop()
+  const failToPin = async ({ cid, known }: (typeof folders)[0]) => {
+    const { stderr } = await eventually('the bystander has sent its file', async () => {
+      const result = await reader.run(['pin', 'add', cid], { env: { DPS_GET_TIMEOUT: '2s' } })
+      return (known.wasSent || methodsWith([bystander], ...secrets).length > 0) && result
+    })
+    expect(methodsWith([bystander], ...secrets)).toEqual([])
+    return stderr
+  }
+
+  expect(await failToPin(folders[0])).toMatch(/doesn't have|none sent it/)
+  // Replays fail even if a proof leaves out one of the peers, so compare it with formats.md.
+  const text = `dps-proof:request:${reader.peerId}:${bystander.host.peerId}`
+  const proof = createHmac('sha256', digestIn(folders[0].cid)).update(text).digest()
+  expect(methodsWith([bystander], proof)).toContain('find')
+
+  // A private file is pinned only if a stranger can send it. The reader asks all peers for the first
+  // folder, which is complete now, and the peers that it has fetched from for the second.
+  await reader.ok(['put', photo.path, '/photo'])
+  for (const folder of folders) expect(await failToPin(folder)).toMatch(/private files/)
 })
 
 test('bystander: following a name and making copies reveal nothing that fetches a byte', async () => {
   const publisher = await spawnNode()
-  const env = { DPS_EXCHANGE_ALLOW: publisher.peerId }
+  const env = { DPS_EXCHANGE_ALLOW: publisher.peerId, DPS_EXCHANGE_REPAIR_AFTER: '1s' }
   const friend = await spawnNode({ bootstrap: publisher.addrs, env })
   const follower = await spawnNode({ bootstrap: publisher.addrs })
   await publisher.connectedTo(friend, follower)
@@ -99,6 +152,8 @@ test('bystander: following a name and making copies reveal nothing that fetches 
   }
 
   const { ticket } = await publishVersion()
+  const name = parseTicket(ticket) as { label: string; secret: string }
+  expect(methodsWith(bystanders, name.secret)).toEqual([])
   await follower.ok(['pin', 'add', ticket])
   const { cid } = await publishVersion()
   for (const node of [friend, follower]) {
@@ -106,17 +161,36 @@ test('bystander: following a name and making copies reveal nothing that fetches 
       return (await node.ok(['pin', 'ls', '--json'])).stdout.includes(cid)
     })
   }
-  await publish(publisher, [...copies, randomFile(MIB).path])
+  // A node asks each peer that connects later whether it keeps the same names.
+  const late = await Bystander.start('none')
+  await late.host.connect(follower.addrs[0]!)
+  await untilReceived([late], 'resolve-name')
 
+  // With too few copies, the holder searches for other peers too.
+  const { path } = randomFile(MIB)
+  const short = await publish(publisher, ['--only-hash', path])
+  await publisher.run(['publish', '--replicate', '2', '--friend', friend.peerId, path])
+  const { received } = bystanders[0]!
+  const before = received.length
+  const key = Buffer.from(discoveryKey(digestIn(short.cid)))
+  await eventually('the holder has searched', () =>
+    received.slice(before).some(({ from, method, payload }) => {
+      const isSearch = method === GET_PROVIDERS && Buffer.from(payload).includes(key)
+      return isSearch && from === friend.peerId
+    }),
+  )
+
+  const secrets = [name.secret, digestIn(cid), digestIn(short.cid)]
+  expect(methodsWith([...bystanders, late], ...secrets)).toEqual([])
   await untilReceived(bystanders, ADD_PROVIDER, GET_PROVIDERS, 'resolve-name')
-  await expectNoLoot(bystanders, ...nodes)
   for (const bystander of bystanders) {
     for (const { peerId } of nodes)
       expect(await bystander.lootNames(peerId, publisher.peerId)).toEqual([])
   }
+  await expectNoLoot(bystanders, ...nodes)
 
   // The attempts are real: the label with its secret gets an order.
-  const label = joinLabel(parseTicket(ticket) as { label: string; secret: string })
+  const label = joinLabel(name)
   expect(await bystanders[0]!.lootNames(publisher.peerId, publisher.peerId, [label])).toHaveLength(
     2,
   )
@@ -147,6 +221,5 @@ test('bystander: the search for a private file does not reach it', async () => {
   const other = await publish(node, ['--only-hash', randomFile(1000).path])
   await untilProvided(node, other.cid, bystander.host)
   await node.run(['routing', 'findprovs', cid])
-  const key = Buffer.from(discoveryKey(digestOf(parseCid(cid))))
-  expect(bystander.received.filter(({ payload }) => Buffer.from(payload).includes(key))).toEqual([])
+  expect(methodsWith([bystander], discoveryKey(digestIn(cid)))).toEqual([])
 })

@@ -3,20 +3,39 @@
  * every key that it sees, records all that it receives, and then tries to fetch something with that.
  */
 import { randomBytes } from 'node:crypto'
-import type { Stream } from '@libp2p/interface'
+import type { Connection, Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { reader } from 'protons-runtime'
 import { DpsError } from '../../src/base/index.js'
-import { DIGEST_BYTES, MAX_CHUNK_BYTES } from '../../src/content/index.js'
+import {
+  cidOf,
+  DIGEST_BYTES,
+  hasDiscoveryKey,
+  MAX_CHUNK_BYTES,
+  sha256,
+} from '../../src/content/index.js'
 import * as codec from '../../src/exchange/codec.js'
+import { proofOf } from '../../src/exchange/proofs.js'
 import { EXCHANGE_PROTOCOL, METHOD } from '../../src/exchange/protocol.js'
 import { encodeProvider } from '../../src/network/discovery/kad.js'
-import { type Call, CallClient, CallServer, type Host } from '../../src/network/index.js'
+import {
+  type Call,
+  CallClient,
+  CallServer,
+  type Host,
+  newIdentity,
+} from '../../src/network/index.js'
 import { silentLog as log } from '../../src/observability/index.js'
 import {
+  decodeListReply,
+  encodeListReply,
+  encodeListRequest,
   encodeNameQuery,
+  encodeNameReply,
   encodeNameRequest,
+  LIST_ORDERS,
   RESOLVE_NAME,
+  signOrder,
 } from '../../src/publishing/copies/codec.js'
 import { COPIES_PROTOCOL } from '../../src/publishing/copies/survey.js'
 import { ResolveNameReply } from '../../src/wire/exchange/copies.js'
@@ -34,11 +53,11 @@ type Protocol = keyof typeof METHODS
 
 /**
  * How it answers `find`: with random bytes, with the caller's own proof, or with the reply that another
- * peer gives to the same request.
+ * peer gives to the same request. With `none` it proves only its own chunks, so nobody stops asking it.
  */
-export type Forgery = 'random' | 'reflected' | 'relayed'
+export type Forgery = 'random' | 'reflected' | 'relayed' | 'none'
 
-export interface Received {
+interface Message {
   protocol: string
   /** The method of a call, or `kad` and the type of a DHT message. */
   method: string
@@ -46,7 +65,9 @@ export interface Received {
 }
 
 export class Bystander {
-  readonly received: Received[] = []
+  readonly received: (Message & { from: string })[] = []
+  /** Chunks that anyone may have. It denies each once, so that it is searched for by its own key. */
+  readonly chunks: { bytes: Uint8Array; wasDenied?: boolean; wasSent?: boolean }[] = []
   readonly host: Host
   readonly #forgery: Forgery
   readonly #clients = new Map<string, CallClient>()
@@ -60,7 +81,8 @@ export class Bystander {
     const { host } = await startHost()
     const bystander = new Bystander(host, forgery)
     await host.libp2p.unhandle(KAD_PROTOCOL)
-    const serveDht = (stream: Stream) => bystander.#serveDht(stream).catch(() => {})
+    const serveDht = (stream: Stream, { remotePeer }: Connection) =>
+      bystander.#serveDht(stream, remotePeer.toString()).catch(() => {})
     await host.libp2p.handle(KAD_PROTOCOL, serveDht, { maxInboundStreams: 1024 })
     for (const protocol of Object.keys(METHODS) as Protocol[]) {
       const handlers = Object.fromEntries(
@@ -81,7 +103,7 @@ export class Bystander {
   }
 
   /** Makes a call, and resolves to undefined if it fails. */
-  call(peerId: string, { protocol, method, payload }: Received) {
+  call(peerId: string, { protocol, method, payload }: Message) {
     const options = { timeoutMs: 30_000, replyBodyBytesMax: MAX_CHUNK_BYTES }
     const reply = this.#clients.get(protocol)!.call(peerId, method, { payload }, options)
     return reply.catch(() => undefined)
@@ -94,7 +116,7 @@ export class Bystander {
    */
   async loot(peerId: string): Promise<string[]> {
     const loot: string[] = []
-    const runs = new Map<string, Received>()
+    const runs = new Map<string, Message>()
     for (const message of [...this.received]) {
       const bytes = Buffer.from(message.payload)
       for (let at = 0; at + DIGEST_BYTES <= bytes.length; at++)
@@ -116,7 +138,8 @@ export class Bystander {
   }
 
   /**
-   * Asks a peer for a publisher's names, with common labels and by replaying what it was asked itself.
+   * Asks a peer for a publisher's names, with common labels, by replaying what it was asked itself, and
+   * by asking for a list.
    *
    * @returns a line for each attempt that is answered with an order
    */
@@ -133,12 +156,18 @@ export class Bystander {
       if (reply && ResolveNameReply.decode(reply.payload).order.length > 0)
         loot.push(`an order for ${guesses.includes(payload) ? 'a guess' : 'a replay'}`)
     }
+    const list = { protocol: COPIES_PROTOCOL, method: LIST_ORDERS, payload: encodeListRequest('') }
+    const { orders } = decodeListReply((await this.call(peerId, list))!.payload)
+    if (orders.length > 0) loot.push('a list of orders')
     return loot
   }
 
   async #answer(protocol: Protocol, method: string, { peer, payload }: Call) {
     const message = { protocol, method, payload: new Uint8Array(payload) }
-    this.received.push(message)
+    this.received.push({ ...message, from: peer })
+    if (method === LIST_ORDERS) return { payload: encodeListReply({ orders: [], next: '' }) }
+    if (method === RESOLVE_NAME) return { payload: encodeNameReply(await orderOfAnotherName()) }
+    if (this.#forgery === 'none') return this.#serveChunk(peer, message)
     if (method !== METHOD.find) throw new DpsError('NOT_FOUND', 'not here')
     if (this.#forgery === 'random') return { payload: codec.encodeFindReply(randomBytes(32)) }
     if (this.#forgery === 'reflected')
@@ -150,7 +179,23 @@ export class Bystander {
     return { payload: reply.payload }
   }
 
-  async #serveDht(stream: Stream): Promise<void> {
+  #serveChunk(caller: string, { method, payload }: Message) {
+    for (const chunk of this.chunks) {
+      const digest = sha256(chunk.bytes)
+      if (method === METHOD.retrieve && Buffer.from(payload).includes(Buffer.from(digest))) {
+        chunk.wasSent = true
+        return { payload: codec.encodeRetrieveReply(false), body: chunk.bytes }
+      }
+      if (method !== METHOD.find || !hasDiscoveryKey(digest, codec.decodeFindRequest(payload).key))
+        continue
+      const proof = proofOf(digest, 'reply', { caller, provider: this.host.peerId })
+      if (chunk.wasDenied) return { payload: codec.encodeFindReply(proof) }
+      chunk.wasDenied = true
+    }
+    throw new DpsError('NOT_FOUND', 'not here')
+  }
+
+  async #serveDht(stream: Stream, from: string): Promise<void> {
     const { libp2p } = this.host
     const addrs = libp2p.getMultiaddrs().map((addr) => addr.decapsulateCode(421).bytes)
     const self = encodeProvider(libp2p.peerId.toMultihash().bytes, addrs)
@@ -159,7 +204,7 @@ export class Bystander {
       for (;;) {
         const payload = (await messages.read()).slice()
         const { type, key } = decodeKad(payload)
-        this.received.push({ protocol: KAD_PROTOCOL, method: `kad ${type}`, payload })
+        this.received.push({ protocol: KAD_PROTOCOL, method: `kad ${type}`, payload, from })
         if (type === KAD.ADD_PROVIDER) continue
         const providers = type === KAD.GET_PROVIDERS ? [self] : []
         await messages.write(Buffer.concat([Buffer.of(8, type), field(2, key), ...providers]))
@@ -168,6 +213,14 @@ export class Bystander {
       await stream.close()
     }
   }
+}
+
+/** Returns a valid order, which must not pass as the proof that its sender knows any other name. */
+async function orderOfAnotherName() {
+  const { peerId: publisher, privateKey } = await newIdentity()
+  const content = { cid: cidOf('chunk', sha256(randomBytes(1))), sizeBytes: 1 }
+  const terms = { sequence: 1, copies: 0, expiresAtMs: 0, isTtl: false, label: 'data' }
+  return signOrder({ ...content, ...terms, publisher }, (bytes) => privateKey.sign(bytes))
 }
 
 function decodeKad(bytes: Uint8Array): { type: number; key: Uint8Array } {
