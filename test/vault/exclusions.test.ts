@@ -66,10 +66,14 @@ test('incremental backups follow changed exclusions, and folders that move acros
   expect(home.storedBytes()).toBeLessThan(LARGE.length)
   await home.ok('rm /files/other/large')
 
-  // In the next two steps, no entry of the folder that becomes covered changes.
+  // An exclusion stays with its folder, and not with the folder's former path.
   await home.ok('mv /files/top /files/new')
+  await home.put({ 'skip/e': 'e' }, '/files/top')
+  await expectRestored(home, { 'files/out/c': 'c', 'files/new/': '', 'files/top/skip/e': 'e' })
+  await home.ok('rm -r /files/top')
+
+  // No entry of the folders that become covered changes.
   const renamed = { 'files/out/c': 'c', 'files/new/skip/b': 'b', 'files/new/skip/kept/a': 'a' }
-  await expectRestored(home, renamed)
   await home.ok('vault set v --no-except')
   await expectRestored(home, { ...renamed, 'files/other/d': 'd' })
 

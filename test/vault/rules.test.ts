@@ -3,6 +3,7 @@
 import type { CID } from 'multiformats/cid'
 import { expect, test, vi } from 'vitest'
 import { DAY_MS, HOUR_MS, raceSignal } from '../../src/base/index.js'
+import { encodeCommand, handlerOf } from '../../src/metadata/commands/table.js'
 import {
   type Command,
   coldParts,
@@ -20,6 +21,7 @@ import {
   vaultNamed,
 } from '../../src/metadata/index.js'
 import { DEFAULT_RETENTION } from '../../src/metadata/seals/index.js'
+import { StateTransaction } from '../../src/metadata/state-machine/state-transaction.js'
 import type { ContentSession } from '../../src/read/index.js'
 import { VaultReads } from '../../src/vault/member/reads.js'
 import { dueAtMs } from '../../src/vault/member/schedule.js'
@@ -75,6 +77,35 @@ function withVault(given: Partial<VaultState> = {}, { isOverflow = false } = {})
   })
   return { state, vault: vaultNamed(state, 'v') }
 }
+
+test("a vault's folders follow their moves, unless the settings can't express the result", () => {
+  const { state, vault } = withVault()
+  const long = Array.from({ length: 70 }, () => 'x'.repeat(250)).join('/')
+  for (const path of ['/a/skip', '/b', `/${long}`])
+    state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: true })
+  const settings = { ...vault.settings, paths: ['/a', '/b'], excludedPaths: ['/a/skip'] }
+  state.run({ type: 'putVault', id: 'id', formerId: 'id', name: 'v', writer: 'a', settings })
+  const after = (from: string, to: string, commandVersion = 2) => {
+    const command = {
+      type: 'rename',
+      from: place(from),
+      to: place(to),
+      into: false,
+      by: 'a',
+    } as const
+    const view = new StateTransaction(state)
+    const context = { view, index: 99, term: 1, voters: [], timeMs: state.timeMs, commandVersion }
+    handlerOf(encodeCommand(command)).apply(context, command)
+    return vaultNamed(view, 'v')
+  }
+  // The new fencing token aborts a running backup.
+  const moved = { paths: ['/b', '/c'], excludedPaths: ['/c/skip'] }
+  expect(after('/a', '/c')).toMatchObject({ settings: moved, turn: 99 })
+  expect(after('/a/skip', '/b/own').settings.excludedPaths).toEqual(['/b/own'])
+  expect(after('/a', '/c', 1), 'old logs replay as before').toEqual(vaultNamed(state, 'v'))
+  expect(() => after('/b', '/a/skip/b')).toThrow('both back up and exclude')
+  expect(() => after('/b', `/${long}/b`)).toThrow('too long')
+})
 
 test('a replaced writer cannot retire or offload anything', () => {
   const { state, vault } = withVault()

@@ -158,7 +158,8 @@ test('a vault for selected folders gets files moved into them, and reports when 
   expect((await home.restore('/files/other')).stderr).toContain('only covers /files/in')
   expect(home.storedBytes()).toBeLessThan(2 * MIB)
 
-  await home.ok('mv /files/in /files/renamed')
+  await home.ok('cp -r /files/in /files/renamed')
+  await home.ok('rm -r /files/in')
   expect(await home.run('vault run')).toMatchObject({
     code: 3,
     stdout: expect.stringContaining('/files/in: this folder no longer exists'),
@@ -168,7 +169,8 @@ test('a vault for selected folders gets files moved into them, and reports when 
   await home.keepOnlyNewest()
   await home.ok('vault prune --all')
   expect((await home.restore(`--snapshot ${snapshot}`)).tree).toEqual(tree)
-  await home.ok('vault set v --path /files/renamed --path /files/other')
+  await home.ok('vault set v --no-path --path /files/renamed')
+  await home.ok('vault set v --path /files/other')
   await home.ok('vault run')
   const last = await home.restore()
   expect(Object.keys(last.tree)).toHaveLength(3)

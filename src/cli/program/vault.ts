@@ -2,11 +2,10 @@
 
 import { type Command, Option } from 'commander'
 import { durationArgument, pastTime, sizeArgument } from '../options.js'
-import type { Exclusions } from '../vault/setup.js'
-import { repeated } from './access.js'
+import type { FolderListChange } from '../vault/setup.js'
 import type { Build } from './build.js'
 
-const excluding = (path: string, before?: Exclusions | false): Exclusions =>
+const adding = (path: string, before?: FolderListChange | false): FolderListChange =>
   before
     ? { ...before, paths: [...before.paths, path] }
     : { paths: [path], keepsOthers: before !== false }
@@ -27,7 +26,7 @@ function withExclusions(command: Command): Command {
     .option(
       '--except <folder>',
       'exclude this folder or bucket from the backup; may be repeated, and adds to earlier ones',
-      excluding,
+      adding,
     )
     .option(
       '--no-except',
@@ -37,7 +36,12 @@ function withExclusions(command: Command): Command {
 
 function withSettings(command: Command): Command {
   return withExclusions(withStore(command))
-    .option('--path <folder>', 'back up only this folder; may be repeated', repeated)
+    .option(
+      '--path <folder>',
+      'back up only this folder; may be repeated, and adds to earlier ones',
+      adding,
+    )
+    .option('--no-path', 'back up all folders again; a following --path starts a new list')
     .option(
       '--limit <size>',
       'upload at most this many bytes per second; 0 means no limit',

@@ -23,37 +23,38 @@ const KEEP_THEM =
 const SCREEN = { enter: '\x1b[?1049h\x1b[H', leave: '\x1b[2J\x1b[?1049l' }
 
 function settingsOf(options: Options) {
-  const { path = [], limit, lock } = options as { path?: string[]; limit?: number; lock?: number }
+  const { limit, lock } = options as { limit?: number; lock?: number }
+  const included = foldersOf(options.path)
   return {
-    paths: path.map((each) => clusterPath(each)),
-    excluded: exclusionsOf(options),
+    paths: options.path === false ? ['/'] : (included?.paths ?? []),
+    keepsPaths: included?.keepsOthers,
+    excluded: foldersOf(options.except),
     limitBytesPerSecond: limit,
     lockMs: lock,
     isOverflow: options.overflow as boolean | undefined,
   }
 }
 
-/** The value of `--except`. It keeps the earlier exclusions unless it follows `--no-except`. */
-export interface Exclusions {
+/** The value of `--path` or `--except`. It keeps the earlier folders unless it follows `--no-…`. */
+export interface FolderListChange {
   paths: string[]
   keepsOthers: boolean
 }
 
-/**
- * Returns the folders to exclude according to `--except` or `--no-except`, or undefined if the
- * exclusions should not change.
- */
-function exclusionsOf(options: Options): Exclusions | undefined {
-  const { except } = options as { except?: Exclusions | false }
-  if (except === false) return { paths: [], keepsOthers: false }
-  return except && { ...except, paths: except.paths.map(clusterPath) }
+/** Returns the change that such an option asks for, or undefined if it was not given. */
+function foldersOf(option: unknown): FolderListChange | undefined {
+  const given = option as FolderListChange | false | undefined
+  if (given === false) return { paths: [], keepsOthers: false }
+  return given && { ...given, paths: given.paths.map(clusterPath) }
 }
 
-/** Prints the folders that the vault excludes, if `--except` was given. */
-async function noteExclusions(context: CommandContext, name: string, flags: Options) {
-  if (!flags.except) return
-  const { excludedPaths } = (await chosenVaults(context, name))[0]!
-  context.noteAsIs(`new snapshots exclude ${shown(excludedPaths.join(', '))}`)
+/** Prints the vault's whole list of folders after `--path` or `--except` has changed it. */
+async function noteFolders(context: CommandContext, name: string, flags: Options) {
+  if (!flags.path && !flags.except) return
+  const { paths, excludedPaths } = (await chosenVaults(context, name))[0]!
+  if (!paths.includes('/'))
+    context.noteAsIs(`new snapshots contain only ${shown(paths.join(', '))}`)
+  if (flags.except) context.noteAsIs(`new snapshots exclude ${shown(excludedPaths.join(', '))}`)
 }
 
 function noteOverflow(context: CommandContext): void {
@@ -105,7 +106,7 @@ export const vaultAdd: CliCommand = async (context, [given, place], flags) => {
     context.note(
       'warning: these credentials are temporary (AWS_SESSION_TOKEN); backups will stop when they expire',
     )
-  await noteExclusions(context, name, flags)
+  await noteFolders(context, name, flags)
   context.note(`the first backup is starting now; to wait for it, run: dps-node vault run ${name}`)
 }
 
@@ -167,7 +168,7 @@ export const vaultSet: CliCommand = async (context, [name], flags) => {
     { name: String(name), options },
     { signal: context.signal, timeoutMs: SETUP_TIMEOUT_MS },
   )
-  await noteExclusions(context, String(name), flags)
+  await noteFolders(context, String(name), flags)
   if (context.json) context.value({ event: 'changed', name })
   else context.line(`changed the vault ${shown(String(name))}`)
   if (flags.location !== undefined) noteMove(context, String(name))
@@ -197,7 +198,7 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   const options = await (place === undefined ? givenAddress : accessOf)(context, place, flags)
   const request = {
     name: String(name),
-    options: { ...options, excluded: exclusionsOf(flags) },
+    options: { ...options, excluded: foldersOf(flags.except) },
     force: flags.force === true,
     words: await readRecoveryWords(context),
   }
@@ -207,7 +208,7 @@ export const vaultTakeOver: CliCommand = async (context, [name, place], flags) =
   })
   if (context.json) context.value({ event: 'takenOver', name })
   else context.line(`this cluster now backs up to the vault ${shown(String(name))}`)
-  await noteExclusions(context, String(name), flags)
+  await noteFolders(context, String(name), flags)
   context.note('its settings were restored from a snapshot; check them with: dps-node vault status')
   if (place !== undefined) noteMove(context, String(name))
 }

@@ -126,6 +126,7 @@ function changesOf(options: VaultOptions | undefined): VaultChanges {
     ca,
     login,
     paths = [],
+    keepsPaths,
     excluded,
     limitBytesPerSecond,
     lockMs,
@@ -139,6 +140,7 @@ function changesOf(options: VaultOptions | undefined): VaultChanges {
     ca,
     login: login && { accessKeyId, secretAccessKey, sessionToken },
     paths: paths.length > 0 ? paths : undefined,
+    ...(keepsPaths && { keepsPaths }),
     ...(excluded?.keepsOthers
       ? { addedExclusions: excluded.paths }
       : { excludedPaths: excluded?.paths }),

@@ -9,6 +9,7 @@ import {
   WRITABLE_LEVEL,
 } from '../state-machine/index.js'
 import { checkedRights, followChanges } from '../users/index.js'
+import { followMoves } from '../vaults/index.js'
 import { AT_EVERY_LEVEL } from './at-every-level.js'
 import { COMMANDS, type Command, type CommandType, type ResultOf } from './handlers.js'
 
@@ -18,7 +19,7 @@ const byType = new Map<string, AnyHandler>()
 const byTag = new Map<number, AnyHandler>()
 for (const handler of COMMANDS as readonly AnyHandler[]) {
   byType.set(handler.type, handler)
-  byTag.set(handler.tag, withRightsCheck(withAudit(withGrants(handler))))
+  byTag.set(handler.tag, withRightsCheck(withAudit(withFollowers(handler))))
 }
 
 /**
@@ -39,8 +40,8 @@ function withRightsCheck(handler: AnyHandler): AnyHandler {
   }
 }
 
-/** Wraps a handler so that permissions and links follow the folders that its command moves. */
-function withGrants(handler: AnyHandler): AnyHandler {
+/** Wraps a handler so that permissions, links and vaults follow the folders that its command moves. */
+function withFollowers(handler: AnyHandler): AnyHandler {
   return {
     ...handler,
     apply: (context, command) => {
@@ -48,6 +49,7 @@ function withGrants(handler: AnyHandler): AnyHandler {
       if (context.view.changes.length > 0) {
         const fromHistory = handler.type === 'bringBack' ? (command as BringBack) : undefined
         followChanges(context, { isFromTrash: handler.type === 'restore', fromHistory })
+        followMoves(context)
       }
       return result
     },

@@ -51,7 +51,7 @@ const TURN_ROWS = 128
 
 /**
  * The files of a sealed state that a vault's scope covers: everything below the selected paths,
- * except for the excluded folders. An exclusion applies to whichever folder has that path in this
+ * except for the excluded folders. The scope must use the paths that the folders have in this
  * state. The constructor and the methods throw DATA_LOSS if a page is missing or corrupt.
  */
 export class CoveredFiles {

@@ -102,3 +102,8 @@ export const S3_LOCK_ATTRIBUTE = 'user.s3-lock'
 
 /** Common name prefix of all attributes that hold bucket settings. */
 export const S3_ATTRIBUTE_PREFIX = 'user.s3-'
+
+/** Converts `/s3://name`, which is how the change feed reports a bucket itself, to `s3://name`. */
+export function withBucket(path: string): string {
+  return isBucketName(path.slice(1)) ? path.slice(1) : path
+}

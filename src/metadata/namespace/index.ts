@@ -36,6 +36,7 @@ export {
   S3_SETTINGS_ATTRIBUTE,
   S3_VERSIONS_ATTRIBUTE,
   s3BucketName,
+  withBucket,
 } from './bucket-names.js'
 export {
   changeNotes,

@@ -33,6 +33,7 @@ import {
   readTotals,
   s3BucketName,
   sourceIdAt,
+  withBucket,
 } from '../namespace/index.js'
 import { type ApplyContext, type Getter, type KeyText, PREFIX } from '../state-machine/index.js'
 import {
@@ -295,11 +296,6 @@ function checkUnambiguous(state: Getter, path: string): void {
   if (!both || below.length > 0) return
   const message = `nothing was changed: the bucket would share its permissions with /${name}`
   throw new DpsError('FAILED_PRECONDITION', message, { hint: 'choose another name' })
-}
-
-/** Converts `/s3://name`, which is how the change feed reports a bucket itself, to `s3://name`. */
-function withBucket(path: string): string {
-  return isBucketName(path.slice(1)) ? path.slice(1) : path
 }
 
 function isObject(path: string): boolean {

@@ -15,8 +15,6 @@ import {
   listVaults,
   markCold,
   segmentsOf,
-  VAULTS,
-  VAULTS_KEY,
 } from '../contents/index.js'
 import {
   defineCommand,
@@ -30,6 +28,7 @@ import {
   emptyVaultState,
   RETIRED,
   retiredKey,
+  saveVault,
   vaultNamed,
 } from './records.js'
 import { withTraffic } from './traffic.js'
@@ -99,7 +98,7 @@ const putVault = defineCommand({
       // The tier index does not cover data that was written while there was no overflow vault.
       const isNewOverflow = settings.isOverflow && !former.settings.isOverflow
       const datedPolicies = isNewOverflow ? [] : former.state.datedPolicies
-      save(view, name, {
+      saveVault(view, name, {
         ...former,
         settings,
         state: { ...former.state, lockedUntilMs, datedPolicies },
@@ -111,7 +110,7 @@ const putVault = defineCommand({
     // The cluster that the vault is being taken over from may be using the retired objects again.
     if (former !== undefined) forgetRetired(view, former)
     const fresh = { state: state ?? emptyVaultState(), firstRetired: 0, nextRetired: 0 }
-    save(view, name, { ...former, id, name, settings, writer, turn, ...fresh })
+    saveVault(view, name, { ...former, id, name, settings, writer, turn, ...fresh })
     return {}
   },
 })
@@ -135,7 +134,7 @@ const removeVault = defineCommand({
       })
     }
     forgetRetired(view, vault)
-    save(view, name, undefined)
+    saveVault(view, name, undefined)
     return {}
   },
 })
@@ -152,7 +151,7 @@ const claimVault = defineCommand({
   audit: null,
   apply: ({ view, index: turn }, command) => {
     const vault = vaultInTurn(view, command)
-    save(view, vault.name, { ...vault, writer: command.writer, turn })
+    saveVault(view, vault.name, { ...vault, writer: command.writer, turn })
     return { turn }
   },
 })
@@ -169,7 +168,7 @@ const noteVault = defineCommand({
     let { firstRetired, nextRetired } = vault
     if (isDeleted && firstRetired < nextRetired) view.delete(retiredKey(id, firstRetired++))
     if (retired.length > 0) view.put(retiredKey(id, nextRetired++), RETIRED.encode(retired))
-    save(view, vault.name, { ...vault, state, firstRetired, nextRetired })
+    saveVault(view, vault.name, { ...vault, state, firstRetired, nextRetired })
     return {}
   },
 })
@@ -185,7 +184,7 @@ const countVaultTraffic = defineCommand({
   audit: null,
   apply: ({ view, timeMs }, { id, traffic }) => {
     const vault = listVaults(view).find((each) => each.id === id)
-    if (vault !== undefined) save(view, vault.name, withTraffic(vault, traffic, timeMs))
+    if (vault !== undefined) saveVault(view, vault.name, withTraffic(vault, traffic, timeMs))
     return {}
   },
 })
@@ -323,13 +322,4 @@ function forgetRetired(
 ): void {
   for (let number = firstRetired; number < nextRetired; number++)
     view.delete(retiredKey(id, number))
-}
-
-function save(view: StateTransaction, name: string, vault: VaultRecord | undefined): void {
-  const vaults = [
-    ...listVaults(view).filter((each) => each.name !== name),
-    ...(vault ? [vault] : []),
-  ]
-  if (vaults.length === 0) view.delete(VAULTS_KEY)
-  else view.put(VAULTS_KEY, VAULTS.encode(vaults.sort((a, b) => (a.name < b.name ? -1 : 1))))
 }

@@ -21,6 +21,7 @@ export {
   takesOverflow,
 } from './cold-health.js'
 export { checkNewVault, VAULT_COMMANDS, vaultInTurn } from './commands.js'
+export { followMoves } from './follow-moves.js'
 export {
   checkExcludesNothing,
   checkOverflow,
@@ -29,6 +30,7 @@ export {
   folderVaultsOf,
   isInS3,
   retiredObjects,
+  SETTINGS_CHARS_MAX,
   vaultNamed,
 } from './records.js'
 export {

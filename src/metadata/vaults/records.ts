@@ -3,7 +3,7 @@
 import { DpsError } from '../../base/index.js'
 import * as wire from '../../wire/state/messages.js'
 import type { VaultRecord, VaultState } from '../../wire/state/types.js'
-import { listVaults, overflowVaultOf } from '../contents/index.js'
+import { listVaults, overflowVaultOf, VAULTS, VAULTS_KEY } from '../contents/index.js'
 import {
   decodeState,
   type Getter,
@@ -11,7 +11,14 @@ import {
   keyOf,
   PREFIX,
   recordCodec,
+  type StateTransaction,
 } from '../state-machine/index.js'
+
+/**
+ * Maximum length, in characters, of a vault's settings as JSON. It is limited because all vaults
+ * share one record in the replicated state.
+ */
+export const SETTINGS_CHARS_MAX = 16 * 1024
 
 export const RETIRED = recordCodec('retired objects', wire.RetiredObjects)
 
@@ -124,4 +131,18 @@ export function checkExcludesNothing({
     `the vault '${name}' can't both take cold files and exclude folders, because it would have the only copy of files that a restore skips`,
     { hint: 'use one vault for the cold files or the overflow, and another one with --except' },
   )
+}
+
+/** Stores a vault's record, or deletes it if `vault` is undefined. */
+export function saveVault(
+  view: StateTransaction,
+  name: string,
+  vault: VaultRecord | undefined,
+): void {
+  const vaults = [
+    ...listVaults(view).filter((each) => each.name !== name),
+    ...(vault ? [vault] : []),
+  ]
+  if (vaults.length === 0) view.delete(VAULTS_KEY)
+  else view.put(VAULTS_KEY, VAULTS.encode(vaults.sort((a, b) => (a.name < b.name ? -1 : 1))))
 }

@@ -59,6 +59,7 @@ import {
   plainPath,
   type RebuildOutcome,
   retiredObjects,
+  SETTINGS_CHARS_MAX,
   type StateClient,
   statEntry,
   storedPolicies,
@@ -126,6 +127,8 @@ export type VaultChanges = Partial<
   login?: VaultLogin
   /** Folders to exclude in addition to those that the vault excludes already. */
   addedExclusions?: readonly string[]
+  /** Adds `paths` to the folders that were chosen before, instead of replacing them. */
+  keepsPaths?: boolean
 }
 
 const DEFAULTS: VaultSettings = {
@@ -146,11 +149,6 @@ const DEFAULTS: VaultSettings = {
  */
 const LOCK_MS_MAX = 366 * DAY_MS
 const LIMIT_BYTES_MIN = 1024
-/**
- * Maximum length, in characters, of a vault's settings as JSON. It is limited because all vaults
- * share one record in the replicated state.
- */
-const SETTINGS_CHARS_MAX = 16 * 1024
 
 type AddOptions = Omit<StoreCreateOptions, 'isLocked'> & { dryRun?: boolean }
 type WaitOptions = AbortOptions & Pick<UnlockInit, 'onWait'>
@@ -628,11 +626,12 @@ export class VaultSetup {
    */
   async #changed(
     before: VaultSettings,
-    { login, addedExclusions = [], ...changes }: VaultChanges,
+    { login, addedExclusions = [], keepsPaths, ...changes }: VaultChanges,
     view?: View,
   ): Promise<Access> {
     const given = Object.entries(changes).filter(([, value]) => value !== undefined)
-    const folders = changes.paths && view && { paths: foldersOf(view, changes.paths) }
+    const kept = keepsPaths ? before.paths.filter((path) => path !== '/') : []
+    const folders = changes.paths && view && { paths: foldersOf(view, changes.paths, kept) }
     const settings: VaultSettings = { ...before, ...Object.fromEntries(given), ...folders }
     if (view !== undefined) {
       const wanted = [...(settings.excludedPaths ?? []), ...addedExclusions]
@@ -696,11 +695,13 @@ function checkSettings({ limitBytesPerSecond, lockMs, login: _, ...texts }: Vaul
 /**
  * Validates the folders to back up. Returns them sorted, omitting any that are inside another one.
  *
+ * @param kept earlier folders, which don't have to exist anymore
  * @throws NOT_FOUND if a path doesn't exist, or INVALID_ARGUMENT if it is not a folder
  */
-function foldersOf(view: View, given: readonly string[]): string[] {
-  const paths = [...new Set(given.map(plainPath))].sort()
-  for (const path of paths) {
+function foldersOf(view: View, given: readonly string[], kept: readonly string[]): string[] {
+  const added = given.map(plainPath)
+  const paths = [...new Set([...kept, ...added])].sort()
+  for (const path of added) {
     if (statEntry(view, placeOf(path)).kind !== 'directory')
       throw new DpsError('INVALID_ARGUMENT', `${path} is not a folder`)
   }

@@ -92,7 +92,10 @@ export async function backup(
   await renewLocks(turn)
   await noteDisk(turn)
   const { settings, state } = turn.vault
-  if (isAsked || !hasSettings(state.newest, settings)) await member.history.seal(options)
+  // In an older state, an excluded folder may have had another path.
+  const excludes = (settings.excludedPaths ?? []).length > 0
+  if (isAsked || excludes || !hasSettings(state.newest, settings))
+    await member.history.seal(options)
   const { store: states, done } = await member.history.openStates(options)
   try {
     const isVerified =
@@ -409,7 +412,7 @@ async function copyCovered(
     addProblem(
       report,
       path,
-      `this folder no longer exists; choose the folders to back up again: dps-node vault set ${turn.vault.name} --path FOLDER`,
+      `this folder no longer exists; choose the folders to back up again: dps-node vault set ${turn.vault.name} --no-path --path FOLDER`,
     )
   for (const [{ fileId, path }, reason] of await copyFiles(turn, wanted())) {
     // The parts of an upload are temporary, so they don't count as missing.
