@@ -126,7 +126,7 @@ test('a paused pair shows its plan, is resumed, synced, listed and removed', asy
 })
 
 test('`set` changes only the given settings', async () => {
-  const { local, remote, ok, json } = start()
+  const { local, remote, ok, json } = start({ 'a/b/': '' })
   await ok(
     'add',
     'docs',
@@ -154,9 +154,8 @@ test('`set` changes only the given settings', async () => {
   expect(await json('ls')).toMatchObject([first])
   const second = { ...first, only: ['x', 'y'] }
   writeTree(local, { 'x/': '', 'y/': '' })
-  expect(await json('set', 'docs', '--only', 'x/', '--only', './y')).toEqual([
-    { event: 'changed', ...second },
-  ])
+  await ok('set', 'docs', '--only', 'x/')
+  expect(await json('set', 'docs', '--only', './y')).toEqual([{ event: 'changed', ...second }])
   await ok('set', 'docs', '--two-way', '--all', '--limit', '0', '--ask')
   expect(await json('ls')).toMatchObject([
     {
@@ -172,6 +171,7 @@ test('`set` changes only the given settings', async () => {
 
 test('a second `--except` keeps the first, until `--all` takes it back', async () => {
   const { local, remote, sync, ok, json, drive } = start({ shared: '1', 'a/': '', 'b/': '' })
+  expect((await sync('add', 'docs', remote, '--except', 'typo')).text).toContain('check its name')
   await ok('add', 'docs', remote, '--except', 'a')
   writeTree(local, { 'a/private': '2' })
   expect(await json('set', 'docs', '--except', 'b')).toMatchObject([{ except: ['a', 'b'] }])

@@ -155,6 +155,7 @@ test('documentation: the steps of "Getting started" work', async () => {
 test('documentation: the commands of the reference pages work', async () => {
   const { node, address, nodes } = await oneNode()
   await node.ok(['mkdir', '/photos'])
+  mkdirSync(join(nodes.only.home, 'Documents', 'archive'), { recursive: true })
   const adapt = replacing({
     'export DPS_NODE=https://192.168.1.5:4180 DPS_CA=4f1c… DPS_TOKEN=dps_…': `export DPS_NODE=https://${address} DPS_TOKEN=$(dps-node token create --admin 2>told) $(grep -Eo 'DPS_CA=\\w+' told)`,
     '127.0.0.1:4180': address,

@@ -163,7 +163,11 @@ function pairOptions(command: Command): Command {
       '--keep-removed',
       'with one-way sync, keep files at the destination when they are removed or replaced at the source',
     )
-    .option('--only <subfolder>', 'sync only this subfolder; may be repeated', repeated)
+    .option(
+      '--only <subfolder>',
+      'sync only this subfolder; may be repeated, and adds to earlier ones',
+      repeated,
+    )
     .option(
       '--except <subfolder>',
       "don't keep a local copy of this subfolder; may be repeated, and adds to earlier ones",

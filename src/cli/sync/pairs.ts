@@ -13,10 +13,10 @@
  *
  * - A local folder may not overlap another pair, or a folder in which dps-node keeps its own data
  *   and secrets.
- * - A subfolder given to `--only` is rejected if it is known not to exist on either side, because a
- *   typo would deselect all the real subfolders.
- * - A new ignore pattern or `--except` subfolder is added to the earlier ones, because dropping one
- *   would upload what it keeps local.
+ * - A subfolder is rejected if it is known not to exist on either side, because a typo would
+ *   deselect all the real subfolders, or upload the one that was meant to be excluded.
+ * - A new ignore pattern or subfolder is added to the earlier ones, because dropping one would
+ *   upload what it keeps local, or stop syncing a folder.
  *
  * When a pair has halted to ask the user a question, `sync resume` saves the decision for the
  * pair's next pass.
@@ -312,7 +312,7 @@ function changedPair(context: CommandContext, before: SyncPair, options: PairOpt
     direction,
     keepsRemoved,
     asks: options.ask ?? before.asks,
-    only: options.only ? subfolders(options.only) : kept.only,
+    only: [...new Set([...kept.only, ...subfolders(options.only)])],
     except: [...new Set([...kept.except, ...subfolders(options.except)])],
     ignore: withPatterns(before, options),
     limitBytesPerSecond: limit,
@@ -403,7 +403,7 @@ async function noteSize(context: CommandContext, pair: SyncPair): Promise<void> 
  */
 async function checkSelection(
   context: CommandContext,
-  { local, remote, only }: SyncPair,
+  { local, remote }: SyncPair,
   options: PairOptions,
 ): Promise<void> {
   const { checkResponsive, isPattern } = await import('../../sync/index.js')
@@ -430,7 +430,7 @@ async function checkSelection(
       )
     if (isInDrive) continue
     const what = `the subfolder ${shown(name)} does not exist locally${isInDrive === false ? ' or in the drive' : ''}`
-    if (isInDrive === false && only.includes(name))
+    if (isInDrive === false)
       throw new DpsError('NOT_FOUND', what, { hint: 'check its name, or create it first' })
     context.noteAsIs(`warning: ${what}`)
   }
