@@ -4,7 +4,7 @@
  * inode numbers.
  */
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { originOfDirectory, renewStamp } from '../../src/metadata/cluster/directory-stamp.js'
@@ -268,10 +268,21 @@ describe.skipIf(!canMountPool())('a pool that loses a disk', () => {
   })
 })
 
+/** Starts a node whose data directory was moved to `folder`, where no new one can be created. */
+async function movedNode(folder: string): Promise<TestNode> {
+  const dataDir = join(folder, 'dps')
+  expect((await runCli(['init', '--data-dir', dataDir])).stderr).toContain('could read the keys')
+  expect(readdirSync(dataDir)).toEqual([])
+  const original = tempDir()
+  await runCli(['init', '--data-dir', original])
+  cpSync(original, dataDir, { recursive: true })
+  return await spawnNode({ dataDir })
+}
+
 describe.skipIf(!canMountExfat())('exFAT', () => {
-  test('a node works, warns about its keys, and does not report a restore after a remount', async () => {
+  test('an existing node works, warns about its keys, and does not report a restore after a remount', async () => {
     const disk = exfatDisk()
-    const node = await spawnNode({ dataDir: join(disk.path, 'dps') })
+    const node = await movedNode(disk.path)
     await node.ok(['put', '-', '/file'], { input: TEXT })
     await node.stop()
     disk.unmount()
@@ -296,7 +307,7 @@ describe.skipIf(!canMountExfat())('exFAT', () => {
 test.skipIf(!canMountWith('ntfs-3g'))(
   'on NTFS, the log and health report warn that other users can access the keys and an added disk',
   async () => {
-    const node = await spawnNode({ dataDir: join(ntfsMount(), 'dps') })
+    const node = await movedNode(ntfsMount())
     const disk = folderIn(ntfsMount())
     await node.ok(['disk', 'add', disk])
     const health = await healthOf(node)

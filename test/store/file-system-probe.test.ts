@@ -87,6 +87,21 @@ test('a data directory and its key are created without hard links or chmod', asy
 })
 
 test.skipIf(process.platform === 'win32')(
+  'on a file system without permissions, an existing data directory opens but no new one is created',
+  async () => {
+    const [existing, fresh] = [tempDir(), tempDir()]
+    await (await DataDir.open(existing, { create: true })).close()
+    const { chmod } = fs
+    untilTestEnds(vi.spyOn(fs, 'chmod').mockImplementation((path) => chmod(path, 0o777)))
+    await expect(DataDir.open(fresh, { create: true })).rejects.toThrow('could read the keys')
+    expect(await readdir(fresh)).toEqual([])
+    const dir = await DataDir.open(existing, { create: true })
+    cleanUp(() => dir.close())
+    expect(dir.exposure).toBeDefined()
+  },
+)
+
+test.skipIf(process.platform === 'win32')(
   "a data directory that can't be made private because another user owns it causes a warning",
   async () => {
     const root = tempDir()

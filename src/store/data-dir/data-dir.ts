@@ -155,7 +155,8 @@ export class DataDir {
    * @throws UNAVAILABLE if a disk in the directory's pool is missing
    * @throws FAILED_PRECONDITION, without modifying anything, if there is no data directory (exit
    *   code 10), another process is using it (exit code 11), it has a different format, the folder
-   *   contains unrelated files, or its file system can't hold databases
+   *   contains unrelated files, or its file system can't hold databases or keep a new directory
+   *   private
    * @throws DATA_LOSS if the version file is corrupt and has no intact copy
    */
   static async open(
@@ -192,6 +193,8 @@ export class DataDir {
       await releaseBallast(paths.disk)
       await makePrivate(paths.root)
       const probed = await probeFileSystem(paths.root)
+      // Existing data must keep opening, but new keys never go where others can read them.
+      if (probed.exposure && !(await DataDir.exists(path))) throw refusalOf(probed.exposure)
       const exposure = probed.exposure ?? (await exposureByOwner(paths.root))
       const warning = await checkVersion(paths, create)
       await pool?.start()
@@ -348,6 +351,12 @@ async function refuseForeignFolder(path: string): Promise<void> {
   })
 }
 
+function refusalOf({ message, hint }: DpsError): DpsError {
+  return new DpsError('FAILED_PRECONDITION', `${message}. No data directory was created`, {
+    hint: `${hint}. Or choose another --data-dir, and store only files here: dps-node disk add FOLDER`,
+  })
+}
+
 async function makeRoot(path: string): Promise<void> {
   try {
     await makeFolders(path)
@@ -364,7 +373,7 @@ async function makeRoot(path: string): Promise<void> {
 
 /**
  * Ignores the errors that `chmod` returns on FAT, on some network drives, and for another user's
- * folder, and rethrows all others. `open` later warns that the directory is not private.
+ * folder, and rethrows all others. `open` later checks whether the directory is private.
  */
 function unlessUnsupported(error: NodeJS.ErrnoException): void {
   if (!['EPERM', 'ENOSYS', 'ENOTSUP'].includes(error.code ?? '')) throw error
