@@ -1,5 +1,5 @@
 /** File locks and byte-range locks. The cluster stores them, so they apply across all machines. */
-import { childController, toDpsError } from '../base/index.js'
+import { childController, delay, toDpsError } from '../base/index.js'
 import { ErrnoError } from './errors.js'
 import type { Inode } from './inodes.js'
 import type { JournalLock, MountJournal } from './journal.js'
@@ -7,14 +7,18 @@ import type { MountedFiles } from './mounted-files.js'
 import type { NodeLink } from './node-link.js'
 import type { LockRequest } from './protocol/request.js'
 import type { RemoteFile } from './remote-file.js'
+import type { Tree } from './tree.js'
 
 /** Timeout, in milliseconds, of one blocking lock call. The call is repeated when it times out. */
 const WAIT_MS = 30_000
+/** Interval, in milliseconds, at which a read-only caller checks whether a writer has unlocked. */
+const READER_POLL_MS = 500
 /** The offset that the kernel uses to mean "end of file". */
 const OFFSET_MAX = 2 ** 63
 
 export interface MountLocksComponents {
   link: NodeLink
+  tree: Pick<Tree, 'pathOf'>
   files: MountedFiles
   journal: MountJournal
   /**
@@ -60,7 +64,7 @@ export class MountLocks {
     await this.#releasing.get(inode.node)
     const { cid, sizeBytes } = inode.facts
     const edited = await files.editLocked(inode).catch(unlessReadOnly(request.type === 'read'))
-    if (edited === undefined) return
+    if (edited === undefined) return await this.#setAsReader(inode, request, { id, wait })
     const { remote } = edited
     // Locking commits a new file. Do that here, so that the commit is recognized after an outage.
     await (inode.facts.version === 0 && sizeBytes > 0 ? edited.sync() : edited.flush())
@@ -88,9 +92,7 @@ export class MountLocks {
               }),
           { follows: true },
         )
-        // A read-only user can't take locks. Report success anyway, because programs like SQLite
-        // won't read without a lock.
-        if (answer === 'skipped') return
+        if (answer === 'skipped') return await this.#setAsReader(inode, request, { id, wait })
         if (answer === undefined) continue
         if (answer.state === 'refused') throw new ErrnoError('EAGAIN')
         if (answer.state === 'deadlock') throw new ErrnoError('EDEADLK')
@@ -112,19 +114,60 @@ export class MountLocks {
     await forget(inode)
   }
 
+  /**
+   * Grants a shared lock to a caller who may not write the file, and so must not block its writers.
+   * The lock is not stored. It is granted only while no writer has one, and the open file then
+   * keeps its version.
+   */
+  async #setAsReader(
+    inode: Inode,
+    request: LockRequest,
+    { id, wait }: { id: number; wait: boolean },
+  ): Promise<void> {
+    const { link, tree } = this.#components
+    const path = tree.pathOf(inode)
+    const controller = childController(link.signal)
+    this.#waiting.set(id, controller)
+    try {
+      let found = await this.#testAsReader(path, request)
+      while (found.conflict !== undefined) {
+        if (!wait) throw new ErrnoError('EAGAIN')
+        await delay(READER_POLL_MS, { signal: controller.signal })
+        found = await this.#testAsReader(path, request)
+      }
+      // `flock` often guards a command that opens the file itself, but a byte range is read through
+      // this descriptor, which must not pass off an old version as the current one.
+      if (!request.isFlock && found.cid !== inode.facts.cid) throw new ErrnoError('ESTALE')
+    } finally {
+      this.#waiting.delete(id)
+      controller.dispose()
+    }
+  }
+
+  /** Returns the CID of the file at `path` and any conflicting lock, with only read access. */
+  #testAsReader(path: string, request: LockRequest) {
+    const { link, journal } = this.#components
+    return link.call(async ({ edit }, options) => {
+      const { handle, file } = await edit.openRead({ client: journal.client, path }, options)
+      const { conflict } = await edit
+        .testLock({ handle, ...rangeOf(request) }, options)
+        .finally(() => edit.closeFile({ handle }, options))
+      return { cid: file?.cid, conflict }
+    })
+  }
+
   /** Returns a lock that conflicts with `request`, or undefined if there is none (`getlk`). */
   async test(inode: Inode, request: LockRequest): Promise<LockRequest | undefined> {
     if (inode.height > 0) return undefined
     await this.#releasing.get(inode.node)
-    const { files } = this.#components
+    const { files, tree } = this.#components
     const edited = await files.editLocked(inode).catch(unlessReadOnly(true))
-    if (edited === undefined) return undefined
-    await edited.flush()
-    const { state, conflict } = await edited.remote.call(
+    await edited?.flush()
+    const { conflict } = await (edited?.remote.call(
       (edit, options, handle) => edit.testLock({ handle, ...rangeOf(request) }, options),
       { follows: true },
-    )
-    if (state === 'held' || conflict === undefined) return undefined
+    ) ?? this.#testAsReader(tree.pathOf(inode), request))
+    if (conflict === undefined) return undefined
     const { owner, start, end, exclusive } = conflict
     const type = exclusive ? 'write' : 'read'
     // A process on another machine has no local PID.
@@ -232,10 +275,7 @@ function ownerOf({ owner, isFlock }: Pick<LockRequest, 'owner' | 'isFlock'>): st
   return `${isFlock ? 'f' : 'p'}${owner.toString(16)}`
 }
 
-/**
- * Returns an error handler that, if `isOptional`, ignores that the caller may not write the file.
- * Such a caller can't take part in locking, and reads the version that it opened.
- */
+/** Returns an error handler that, if `isOptional`, ignores that the caller may not write the file. */
 function unlessReadOnly(isOptional: boolean) {
   return (error: unknown): undefined => {
     if (!isOptional || toDpsError(error).code !== 'PERMISSION_DENIED') throw error

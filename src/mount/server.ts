@@ -202,7 +202,7 @@ async function start(
   const space = new SpaceReport(link, path)
   const entries = new EntryEdits({ tree, link, files, linksAsCopies: init.linksAsCopies })
   const changes = new FileChanges(files)
-  const locks = new MountLocks({ link, files, journal, forget })
+  const locks = new MountLocks({ link, tree, files, journal, forget })
   const attributes = new ExtendedAttributes(tree, link)
   const changing = { entries, changes, locks, attributes }
   const system = new FileSystem({ tree, files, space, history, ...changing })

@@ -84,6 +84,11 @@ describe.skipIf(noMountReason !== undefined)(
       const device = await pairDevice(node, { invite: ['--read-only', '--path', '/home/anna'] })
       const folder = await mountNode(device, '--path', '/home/anna')
       expect(await shell(folder, 'flock --shared note cat note')).toBe('hers')
+      // It respects a writer's lock, and waits for it.
+      const writer = await mountNode(node, '--path', '/home/anna')
+      const note = join(folder, 'note')
+      const script = `(flock -s ${note} echo granted &); flock -sn ${note} true || echo refused`
+      expect(await shell(writer, `flock -o note sh -c '${script}'`)).toBe('refused\ngranted\n')
       await expect(writeFile(join(folder, 'note'), '')).rejects.toThrow('EROFS')
       const other = join(tempDir(), 'other')
       mkdirSync(other)
