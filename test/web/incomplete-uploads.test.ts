@@ -371,5 +371,11 @@ describe.skipIf(!hasBrowser)('incomplete uploads', () => {
     await chooseFiles(paths, button(page, 'Continue 6 files'))
     await headline(page, '6 files uploaded')
     expect(await filesIn(node, '/in')).toEqual(names)
+
+    // Namesakes in a dropped folder stay distinguishable.
+    await dropFiles(page.getByLabel('Add files'), [writeLetters('Ann/1.txt', 'Bob/1.txt')])
+    await expect.poll(() => page.getByText('1.txt was uploaded').count()).toBe(2)
+    const dropped = ['Letters - Ann - 1.txt', 'Letters - Bob - 1.txt']
+    expect(await filesIn(node, '/in')).toEqual([...names, ...dropped])
   })
 })

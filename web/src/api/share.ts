@@ -77,10 +77,11 @@ export function guestDownloadUrl(link: string, files: readonly Entry[]): string 
 /** Uploads a file through an upload-only guest link. */
 export async function addSharedFile(
   link: string,
+  name: string,
   file: File,
   sending: Pick<UploadOptions, 'signal' | 'onProgress'>,
 ): Promise<void> {
-  await sendBody('PUT', sharedUrl(link, file.name, ''), file, {}, sending)
+  await sendBody('PUT', sharedUrl(link, name, ''), file, {}, sending)
 }
 
 /**

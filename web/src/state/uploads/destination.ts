@@ -128,8 +128,8 @@ const GUEST_ADVICE: Record<string, string> = {
 }
 
 /**
- * Returns the destination that uploads through a guest link. Links don't support subfolders, so
- * uploaded folders are flattened.
+ * Returns the destination that uploads through a guest link. Guests can't create folders, so a
+ * file's folders become part of its name, as in `Trip - Day 1 - a.jpg`.
  *
  * @param link the link's secret
  */
@@ -144,16 +144,17 @@ export function linkOf(link: string): Destination {
     async prepare() {
       roomBytes = (await readShare(link, '')).room?.bytes ?? Number.POSITIVE_INFINITY
     },
-    async send(_, { file }, sending) {
+    async send(_, { file, path }, sending) {
       if (file === undefined) return false
       // Check the size up front, because a browser that is still sending may not surface the node's
       // rejection.
       if (file.size > roomBytes) {
         throw new ApiError('out_of_range', 'this file is larger than the space left on this link')
       }
-      await addSharedFile(link, file, sending)
+      const name = path.replaceAll('/', ' - ')
+      await addSharedFile(link, name, file, sending)
       roomBytes -= file.size
-      addedByGuest.set([...addedByGuest.value, file.name])
+      addedByGuest.set([...addedByGuest.value, name])
       return false
     },
     // Guests can't list the folder, so assume that everything is still there.
