@@ -36,7 +36,7 @@ export const PLAIN_FORM: CommandForm = { program: 'dps-node', nodeFlag: '' }
  * the repository. Outside a clone, `npx` would download and run whichever package has this name.
  */
 export const needsClone = ({ program, executable }: CommandForm) =>
-  executable === undefined && program !== PLAIN_FORM.program && !/^npx ['"]?[\w+]+:/.test(program)
+  executable === undefined && program !== PLAIN_FORM.program && !/^npx .*:/.test(program)
 
 /**
  * Returns the invocation to use on another machine after the user has followed the instructions

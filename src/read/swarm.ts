@@ -67,7 +67,7 @@ const TICKETS_MAX = 32_768
 const TICKET_PEERS_MAX = 64
 /** Explains why no stranger was asked while `SwarmNetwork.isSecret` can't tell. */
 export const PRIVACY_UNKNOWN =
-  "only the drive's own machines were asked, because too few of them are online to tell whether this CID is private. Turn them on, or use a ticket"
+  'no peer outside the drive was asked, because too few of its machines are online to tell whether this CID is private. Turn them on, or use a ticket'
 /**
  * Time, in milliseconds, for which an unused fetch session stays open, so that the next call of the
  * same request can reuse it.

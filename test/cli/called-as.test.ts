@@ -40,9 +40,19 @@ test('called as: a service uses the installed command, or falls back to the full
 })
 
 test.each([
-  ['git+https://example.org/dps-node.git', 'npx git+https://example.org/dps-node.git'],
-  ['git+https://ann:secret@example.org/dps-node.git', 'npx git+https://example.org/dps-node.git'],
-  ['git+ssh://git@example.org/dps-node.git#v1', "npx 'git+ssh://git@example.org/dps-node.git#v1'"],
+  [
+    'git+https://example.org/dps-node.git',
+    'npx --allow-git=all git+https://example.org/dps-node.git',
+  ],
+  [
+    'git+https://ann:secret@example.org/dps-node.git',
+    'npx --allow-git=all git+https://example.org/dps-node.git',
+  ],
+  [
+    'git+ssh://git@example.org/dps-node.git#v1',
+    "npx --allow-git=all 'git+ssh://git@example.org/dps-node.git#v1'",
+  ],
+  ['https://example.org/a.tgz', 'npx --allow-remote=all https://example.org/a.tgz'],
   ['file:/opt/dps-node-0.5.0.tgz', 'npx file:/opt/dps-node-0.5.0.tgz'],
   ['file:../../clone', 'npx dps-node'],
   ['^0.5.0', 'npx dps-node'],

@@ -111,9 +111,9 @@ test('private CIDs: a member that is behind asks no stranger, unless it has a ti
   await b.start()
   await eventually('it connects', () => b.ok(['swarm', 'connect', stranger.addrs[0]!]))
   const { code, stderr } = await b.run(['cat', cid, '--timeout', '6s'])
-  expect([code, stderr]).toEqual([4, expect.stringContaining("only the drive's own machines")])
+  expect([code, stderr]).toEqual([4, expect.stringContaining('no peer outside the drive')])
   const search = await b.run(['routing', 'findprovs', cid])
-  expect(search.stderr).toContain('too few of them are online')
+  expect(search.stderr).toContain('no peer outside the drive was asked')
   const { ticket } = events.find(({ event }) => event === 'ticket')!
   expect((await b.ok(['cat', ticket as string])).bytes).toHaveLength(SIZE_BYTES)
 })

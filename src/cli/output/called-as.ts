@@ -54,8 +54,11 @@ function npxPackage(script: string): string {
     const file = path.resolve(manifest, '..', source.slice('file:'.length))
     return /\.(tgz|tar\.gz)$/.test(file) ? pathWord(`file:${file}`) : 'dps-node'
   }
+  if (!source.includes(':')) return 'dps-node'
+  // npm 12 refuses URLs without this option, and earlier versions accept it.
+  const option = /^https?:/.test(source) ? '--allow-remote=all' : '--allow-git=all'
   // Hints reach logs and other people, so they leave out a token or password in the URL.
-  return source.includes(':') ? pathWord(source.replace(/(?<=https?:\/\/)[^/]*@/, '')) : 'dps-node'
+  return `${option} ${pathWord(source.replace(/(?<=https?:\/\/)[^/]*@/, ''))}`
 }
 
 /**
