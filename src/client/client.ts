@@ -179,6 +179,11 @@ export interface UploadOptions extends TransferOptions<PublishEvent> {
   /** Stores the file without pinning it, so garbage collection may delete it. */
   noPin?: boolean
   /**
+   * Stores the file as an entry for `content.publishDirectory`. It is not pinned, and peers can't
+   * read it until that directory is published.
+   */
+  isPart?: boolean
+  /**
    * Number of copies to create on other peers.
    * @default 0
    */
@@ -699,19 +704,26 @@ export class ApiClient {
    */
   async publish(source: UploadSource, options: UploadOptions = {}): Promise<PublishResult> {
     const { bytes, folder, sizeBytes, name } = await openSource(source)
-    const { hidden, ...others } = options
+    const { hidden, isPart, ...others } = options
     const { signal, progressHz, parameters } = splitOptions(others)
     const query = queryOf({ name, ...parameters, progressHz })
+    // It is a header because a node of 0.5.0 refuses unknown parameters.
+    const headers = isPart ? { 'dps-is-part': 'true' } : {}
     const events = folder
       ? this.content.publishFilteredPaths(
           {
-            paths: { sources: [folder], recursive: true, options: parameters, progressHz },
+            paths: {
+              sources: [folder],
+              recursive: true,
+              options: { ...parameters, isPart },
+              progressHz,
+            },
             hidden,
           },
           { signal },
         )
       : this.#upload<PublishEvent>(
-          { path: `/v1/content?${query}`, method: 'POST', signal },
+          { path: `/v1/content?${query}`, method: 'POST', headers, signal },
           bytes,
           'PublishEvent',
         )

@@ -21,6 +21,8 @@ export interface PublishOptions {
   onlyHash?: boolean
   /** Stores the data without pinning it, so garbage collection may delete it. */
   noPin?: boolean
+  /** With `noPin`: peers can't read the data until a directory that contains it is published. */
+  isPart?: boolean
   /** Number of copies to create on other peers. */
   replicate?: number
   /** The ids of peers that may keep the copies, besides those that the settings choose. */

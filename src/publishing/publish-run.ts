@@ -237,7 +237,7 @@ export class PublishRun {
     if (!options.onlyHash) {
       await store.barrier({ signal })
       if (options.noPin) {
-        await references.share([item.cid])
+        if (!options.isPart) await references.share([item.cid])
       } else if (options.label !== undefined) {
         this.#named = await this.#moveName(options.label, item, options.name ?? name)
       } else {

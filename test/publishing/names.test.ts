@@ -1,7 +1,7 @@
 // @module-tag full
 /** Names that follow updates, among whole nodes in this process. */
 import { randomBytes } from 'node:crypto'
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { joinLabel } from '../../src/base/index.js'
@@ -560,7 +560,7 @@ test('names: a publisher can neither raise the default limit nor break the list 
   expect(await pinsOf(second)).toMatchObject([{ named: { sizeBytesMax: 2 ** 30 } }])
 })
 
-test.each([[[]], [['--policy', '1-copies']]])(
+test.each([[[]], [['--ipfs']], [['--policy', '1-copies']]])(
   'publish a b %j: the files are withdrawn together with their folder',
   async (flags) => {
     const publisher = await start()
@@ -577,6 +577,26 @@ test.each([[[]], [['--policy', '1-copies']]])(
     await expect.poll(served, { timeout: 10_000 }).toEqual([false, false, false])
   },
 )
+
+test('publish a - b: if it is interrupted, no part is served', async () => {
+  const publisher = await start()
+  const stranger = await startStranger(publisher)
+  const cwd = tempDir()
+  const [a, piped] = [randomBytes(1_000), randomBytes(1_000)]
+  for (const name of ['a', 'b']) writeFileSync(join(cwd, name), a)
+  async function* input() {
+    yield piped
+    rmSync(join(cwd, 'b'))
+  }
+  const args = ['--data-dir', publisher.dataDir, 'publish', 'a', '-', 'b', '--store']
+  const { code, stdout } = await cli(args, { cwd, stdin: input() })
+  const cids = [...stdout.matchAll(/^added (\S+)/gm)].map(([, cid]) => cid!)
+  expect(code).not.toBe(0)
+  expect(await Promise.all(cids.map((cid) => stranger.isServed(publisher, cid)))).toEqual([
+    false,
+    false,
+  ])
+})
 
 test('names: the entries of an uploaded folder end with its name', async () => {
   const publisher = await start()

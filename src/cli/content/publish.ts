@@ -119,8 +119,8 @@ export const publish: CliCommand = async (context, [given], options) => {
     ...(friends && { friends }),
     ttlMs: settings.ttlMs,
     name: isBundled ? '' : (name ?? ''),
-    // The parts of a bundle get no pins, because those would keep them public after its own ends.
-    ...(isBundled ? { noPin: true } : naming),
+    // The parts of a bundle get no pins, so that they are public only as long as it is.
+    ...(isBundled ? { noPin: true, isPart: true } : naming),
   }
   context.progress.start('publishing')
   const forceRead = options.forceRead === true
@@ -157,18 +157,20 @@ export const publish: CliCommand = async (context, [given], options) => {
       await pinContent(context, cid, { name: wire.name || name, policy }, options)
     }
   }
-  if (options.ipfs === true) {
-    const isQuiet = options.quiet === true || options.quieter === true
-    await offerToIpfs(context, connection, { roots: report.roots, isQuiet })
-  }
+  const roots = [...report.roots]
   const bundle = isBundled ? report.bundle(name) : undefined
   if (bundle !== undefined) {
     const whole = { name: bundle.name, replicate: settings.replicate, noPin: !settings.pin }
-    const request = { entries: bundle.entries, options: { ...wire, ...whole, ...naming } }
+    const ofFolder = { ...wire, ...whole, ...naming, isPart: false }
+    const request = { entries: bundle.entries, options: ofFolder }
     const call = { signal: context.signal }
     await report.follow(connection.client.content.publishDirectory(request, call))
     if (policy !== undefined)
       await pinContent(context, report.roots.at(-1)!.cid, { name: bundle.name, policy }, options)
+  }
+  if (options.ipfs === true) {
+    const isQuiet = options.quiet === true || options.quieter === true
+    await offerToIpfs(context, connection, { roots, isQuiet })
   }
   if (publisher !== undefined) {
     await report.printTickets(publisher, { name, isBundled, isNeeded: naming !== undefined })

@@ -55,6 +55,7 @@ export interface WireOptions {
   chunker: Chunker
   onlyHash: boolean
   noPin: boolean
+  isPart?: boolean
   replicate: number
   friends?: string[]
   ttlMs: number
@@ -261,7 +262,14 @@ class PathUpload {
     // Pinning the root also protects everything below it.
     const { chunkSizeBytes, chunker, onlyHash } = options
     const chunking = { chunkSizeBytes, chunker, onlyHash }
-    return { ...chunking, name: readableName(name), noPin: true, replicate: 0, ttlMs: 0 }
+    return {
+      ...chunking,
+      name: readableName(name),
+      noPin: true,
+      isPart: true,
+      replicate: 0,
+      ttlMs: 0,
+    }
   }
 
   /**

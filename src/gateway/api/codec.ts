@@ -128,12 +128,13 @@ export function entryFromWire(entry: Entry): DirectoryEntry {
 export function publishOptionsFromWire(options: PublishOptions | undefined): DomainPublishOptions {
   if (options === undefined) return {}
   const { chunkSizeBytes, chunker, onlyHash, noPin, replicate, ttlMs, name, forceRead } = options
-  const { label, clearsReplicate, clearsTtl, friends } = options
+  const { label, clearsReplicate, clearsTtl, friends, isPart } = options
   return {
     ...(chunkSizeBytes > 0 && { chunkSizeBytes }),
     ...(chunker !== '' && { chunker }),
     onlyHash,
     noPin,
+    ...(isPart && { noPin: true, isPart }),
     ...(replicate > 0 && { replicate }),
     ...(friends.length > 0 && { friends }),
     ...(ttlMs > 0 && { ttlMs }),

@@ -5,7 +5,7 @@
  *
  * `POST /v1/content?name=&chunkSizeBytes=&chunker=&onlyHash=&noPin=&replicate=&ttlMs=&progressHz=`
  * publishes the request body. It also takes `friends` (separated by commas), `label`,
- * `clearsReplicate` and `clearsTtl`.
+ * `clearsReplicate`, `clearsTtl`, and the header `dps-is-part: true`.
  * The response has one line of JSON per event. If a failure occurs
  * after the first event, it is reported as the last line.
  */
@@ -90,7 +90,8 @@ async function upload(
   const { query } = http
   allowOnly(query, UPLOAD_PARAMETERS)
   const progressHz = parseCount(query.get('progressHz'), 'progressHz') ?? 0
-  const options = uploadOptions(query)
+  const isPart = http.request.headers['dps-is-part'] === 'true'
+  const options = { ...uploadOptions(query), ...(isPart && { noPin: true, isPart }) }
   call.subject = options.label ?? ''
   await transfer.receive(
     http,
