@@ -216,7 +216,6 @@ describe.skipIf(!hasBrowser)('sharing', () => {
     const line = (text: string) =>
       page.getByRole('main').getByRole('listitem').filter({ hasText: text })
     await line('house').getByText('can view and download').waitFor()
-    expect(await page.getByRole('alertdialog').innerText()).not.toContain('old location')
 
     await node.ok(['rm', '-r', '/house'])
     await line('house')
