@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { MIB, randomBytes } from '../support/data.js'
 import { startPeer } from '../support/nodes.js'
 import { S3Client } from '../support/s3-client.js'
+import { eventually } from '../support/temp.js'
 import { folderPlace, Home } from './home.js'
 
 const LARGE = randomBytes(3 * MIB, 1)
@@ -85,6 +86,22 @@ test('incremental backups follow changed exclusions, and folders that move acros
   const earlier = await home.restore(`--snapshot ${newestSnapshot}`)
   expect(earlier.tree).toEqual({ ...renamed, 'files/other/d': 'd' })
   await home.ok('vault check')
+})
+
+test("vaults with exclusions don't keep starting each other's backups", async () => {
+  const home = await Home.with({ a: 'one', 'skip/b': 'two' }, { flags: '--except /files/skip' })
+  await home.ok(`vault add w ${folderPlace().location} --except /files/skip`)
+  await home.ok('vault run w')
+  const { client } = home.peer
+  const { height, time } = (await client.history.seal({})).block!
+  for (const name of ['v', 'w']) {
+    await eventually('a backup', async () => {
+      const { snapshots } = await client.vaults.listVaultSnapshots({ name })
+      return snapshots.some(({ timeMs }) => timeMs >= Date.parse(time))
+    })
+  }
+  // A block from each of the two backups would have made the other one due again.
+  expect((await client.history.seal({})).block!.height).toBeLessThan(height + 3)
 })
 
 test('a second --except keeps the first, unless it follows --no-except', async () => {

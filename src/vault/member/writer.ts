@@ -150,6 +150,8 @@ export class VaultWriter {
   readonly #memoryWaits = new Map<VaultTask, number>()
   /** The fencing token that this writer claimed most recently. */
   #token = -1
+  /** See {@link TaskOptions.settingsIndex}. */
+  #settingsIndex = 0
   /** The error of a failed scheduled task, kept until the worker loop rethrows it. */
   #failure: unknown
   /**
@@ -419,7 +421,7 @@ export class VaultWriter {
       })
       job.turn = turn
       this.#bePatient(job, turn, { isResumed: false })
-      await TASKS[task](turn, job)
+      await TASKS[task](turn, { ...job, settingsIndex: this.#settingsIndex })
       await turn.checkNothingRefused()
       // A prune that only asked for confirmation, or was a dry run, has not fixed any earlier
       // failure.
@@ -536,8 +538,10 @@ export class VaultWriter {
     if (writer !== peerId || this.#isStopped) throw notWriter(name)
     if (settings.isReadOnly && isWriting(job.task)) throw readOnlyError(name)
     // A paused task may resume only if all turns in between belonged to this writer.
-    if (turn !== this.#token)
+    if (turn !== this.#token) {
+      this.#settingsIndex = turn
       for (const each of this.#jobs.keys()) if (each.turn) each.ending.abort(settingsChanged())
+    }
     options.signal.throwIfAborted()
     const vault = await this.#nextTurn({ id, turn }, options)
     job.token = vault.turn

@@ -85,16 +85,21 @@ const SNAPSHOT_BYTES = 4 * PART_BYTES
  */
 export async function backup(
   turn: VaultTurn,
-  { isAsked, verify = [] }: TaskOptions,
+  { isAsked, verify = [], settingsIndex = 0 }: TaskOptions,
 ): Promise<void> {
   const { member, repository, options } = turn
   await turn.refresh({ isBrief: !isAsked })
   await renewLocks(turn)
   await noteDisk(turn)
   const { settings, state } = turn.vault
-  // In an older state, an excluded folder may have had another path.
-  const excludes = (settings.excludedPaths ?? []).length > 0
-  if (isAsked || excludes || !hasSettings(state.newest, settings))
+  // In a state from before the settings, an excluded folder may have had another path.
+  const view = await turn.view()
+  const isOlder = (blockAt(view, lastHeight(view))?.index ?? 0) < settingsIndex
+  if (
+    isAsked ||
+    (isOlder && settings.excludedPaths?.length) ||
+    !hasSettings(state.newest, settings)
+  )
     await member.history.seal(options)
   const { store: states, done } = await member.history.openStates(options)
   try {

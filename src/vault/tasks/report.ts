@@ -34,6 +34,8 @@ export interface VaultTaskRequest {
 export interface TaskOptions extends VaultTaskRequest {
   /** True if the user started the task, and false if it was scheduled. */
   isAsked: boolean
+  /** A log index since which the vault's settings have not changed. */
+  settingsIndex?: number
 }
 
 export interface VaultActivity {
