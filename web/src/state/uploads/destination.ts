@@ -7,6 +7,7 @@ import { abandonUploads, currentEntry, hasSameContent, uploadFile } from '../../
 import { sentenceOf } from '../actions'
 import { confirmPerson } from '../login'
 import { Store } from '../store'
+import { guestName } from './guest-name'
 import { groupBy, type UploadItem } from './upload'
 import { FEW_CONNECTIONS, MULTIPLEXED, ONE_AT_A_TIME, type WindowSize } from './window'
 
@@ -128,8 +129,7 @@ const GUEST_ADVICE: Record<string, string> = {
 }
 
 /**
- * Returns the destination that uploads through a guest link. Guests can't create folders, so a
- * file's folders become part of its name, as in `Trip - Day 1 - a.jpg`.
+ * Returns the destination that uploads through a guest link.
  *
  * @param link the link's secret
  */
@@ -151,7 +151,7 @@ export function linkOf(link: string): Destination {
       if (file.size > roomBytes) {
         throw new ApiError('out_of_range', 'this file is larger than the space left on this link')
       }
-      const name = path.replaceAll('/', ' - ')
+      const name = guestName(path)
       await addSharedFile(link, name, file, sending)
       roomBytes -= file.size
       addedByGuest.set([...addedByGuest.value, name])
