@@ -38,7 +38,7 @@ const NESTINGS: Record<string, Nesting> = {
   },
   'a read-only folder in a writable one': {
     user: 'bob',
-    flags: ['--read-path', '/bob/school/grades'],
+    flags: ['--path', '/bob', '--read-path', '/bob/school/grades'],
     top: '/bob',
     writable: '/bob/notes',
     readOnly: '/bob/school/grades',
@@ -494,6 +494,6 @@ test("tokens, links, devices and S3 keys inherit their user's permissions", asyn
     .toBe('OK')
 
   await node.ok(['user', 'rm', 'dan'])
-  await node.ok(['user', 'add', 'dan'])
+  await node.ok(['user', 'add', 'dan', '--path', '/dan'])
   expect(await outcomeOf(overS3(person).write('/dan/x', 'x'))).toBe('403')
 })

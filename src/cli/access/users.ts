@@ -13,6 +13,7 @@ import {
   type PathAccess,
   plural,
   shellWord,
+  toDpsError,
   writablePaths,
 } from '../../base/index.js'
 import { requireCurrentNode } from '../../client/index.js'
@@ -130,6 +131,8 @@ async function change(
   // Validate the quota first, so that nothing is changed if it can't be set. An unknown or
   // duplicate name is left for the node to report.
   if (quota !== undefined && isNew === (before === undefined)) checkHasQuotaFolder(name, folders)
+  if (isNew && before === undefined && options.path === undefined)
+    await checkOwnFolderIsNew(context, name, folders)
   if (before !== undefined && !isNew)
     await confirmWidening(context, before, { ...folders, role: role || before.role }, options)
   const named = [options.path, options.readPath, options.addPath, options.addReadPath]
@@ -172,12 +175,6 @@ async function change(
       `warning: ${name} still has access to the whole drive; to limit it: dps-node user set ${name} --path FOLDER`,
     )
   }
-  const own = ownFolderOf(name)
-  const isByDefault = isNew && options.path === undefined && writablePaths(user).includes(own)
-  if (isByDefault && !answer.createdFolders.includes(own))
-    context.noteAsIs(
-      `warning: the folder ${shown(own)} already exists, and ${name} can access the files in it`,
-    )
   if (quota !== undefined) {
     const path = folderOf(user)!
     const { created } = await client.namespace.mkdir({ path, parents: true }, { signal })
@@ -271,6 +268,29 @@ function wantedFolders(
     // A personal folder is useless to a reader, who could never write to it.
     return before ?? { paths: role === 'reader' && readPath ? [] : [ownFolderOf(name)] }
   }
+}
+
+/**
+ * Keeps a new user from getting an existing folder by default, such as that of a removed namesake.
+ * @throws ALREADY_EXISTS
+ */
+async function checkOwnFolderIsNew(
+  context: CommandContext,
+  name: string,
+  folders: Folders,
+): Promise<void> {
+  const path = ownFolderOf(name)
+  if (!writablePaths(folders).includes(path)) return
+  const { client } = await context.running()
+  try {
+    await client.namespace.statPath({ path }, { signal: context.signal })
+  } catch (error) {
+    if (toDpsError(error).code === 'NOT_FOUND') return
+    throw error
+  }
+  throw new DpsError('ALREADY_EXISTS', `${shown(path)} already exists, so ${name} was not added`, {
+    hint: `choose another folder, or give ${name} the files in this one with: --path ${shellWord(path)}`,
+  })
 }
 
 const ACCESS_TEXTS: Readonly<Record<PathAccess, string>> = {

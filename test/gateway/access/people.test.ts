@@ -78,12 +78,20 @@ test('user: a new user gets their own folder, and each option replaces its own l
     ['user set kid --role admin', 'kid | admin | everything'],
   ] as const)
     expect(await rowAfter(argv), argv).toBe(row)
-  expect((await run('user add photos')).stderr).toContain('/photos already exists')
   expect((await run('user set gran --no-read-path')).stderr).toMatch(/no folders left.*--add-path/s)
   expect((await run('user set mum --read-path /photos')).stderr).toContain("can't have read-only")
   expect((await run('mv /photos /pictures')).stderr).toBe('')
   expect((await run('user ls')).stdout).toContain('gran | reader | /pictures (read-only)')
   expect((await run('audit')).stdout).toContain('kid: /kid, /photos (read-only)')
+})
+
+test('user add grants an existing folder only if --path names it', async () => {
+  const { run } = await node()
+  const refused = await run('user add photos --read-path /more')
+  expect(refused.stderr).toMatch(/\/photos already exists.*user add photos .*--path \/photos/s)
+  expect((await run('user ls')).stdout).toBe('')
+  expect((await run('user add photos --path /photos')).code).toBe(0)
+  expect((await run('user add photos')).stderr).not.toContain('--path')
 })
 
 test('user set changes only what it names, and asks before it widens access', async () => {
