@@ -40,6 +40,9 @@ const READER_GONE = new DpsError('CANCELLED', 'the output pipe was closed')
 const FOR_ANY_FORMAT =
   /^(version|help|completion|demo|stop|umount|salvage|service remove|vault (restore|snapshots))$/
 
+/** Matches the commands that a token could not limit, because they don't act on a drive. */
+const FOR_ANY_TOKEN = /^(version|help|completion|demo|start)$/
+
 /**
  * Runs a command line and returns its exit code. Errors are printed to stderr instead of thrown.
  * The first stop signal cancels the command, and a second one exits immediately.
@@ -176,6 +179,12 @@ async function runCommand(invocation: Invocation, context: RunContext): Promise<
     ...style.hints,
     hasOption: (flag) => hasOption(command, flag),
     nodeFlag: nodeFlag(globals.node, io.env, loaded.settings.dataDir),
+  }
+  if (!nodeUrl && io.env.DPS_TOKEN && !FOR_ANY_TOKEN.test(name)) {
+    throw usageError(
+      'DPS_TOKEN is set without --node or DPS_NODE, so it would not limit this command',
+      "give the node's address, or use this computer's own rights: unset DPS_TOKEN",
+    )
   }
   const commandContext = new CommandContext({
     io,

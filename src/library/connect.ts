@@ -81,11 +81,7 @@ export async function connect(
   options: LocalNodeOptions | RemoteNodeOptions = {},
 ): Promise<ApiClient> {
   const { onStale, timeoutMs = CONNECT_TIMEOUT_MS } = options
-  if ('token' in options && !('url' in options))
-    throw new DpsError(
-      'INVALID_ARGUMENT',
-      "a token requires a url; without one, the client would have the owner's permissions",
-    )
+  if ('token' in options && !('url' in options)) throw unusedToken('a token requires a url')
   const named = 'url' in options || options.dataDir ? options : (fromEnvironment() ?? options)
   const open = async (signal: AbortSignal) => {
     const target = { ...named, onStale, signal }
@@ -106,7 +102,13 @@ async function checked(client: ApiClient, signal: AbortSignal): Promise<ApiClien
 
 function fromEnvironment(): RemoteNodeOptions | undefined {
   const { DPS_NODE: url, DPS_TOKEN: token = '', DPS_CA, DPS_SHARED_KEY: sharedKey } = process.env
+  if (token && !url) throw unusedToken('DPS_TOKEN requires DPS_NODE')
   return url ? { url, token, ca: DPS_CA || undefined, sharedKey } : undefined
+}
+
+function unusedToken(rule: string): DpsError {
+  const message = `${rule}; otherwise the client would have the owner's permissions`
+  return new DpsError('INVALID_ARGUMENT', message)
 }
 
 async function remote({

@@ -291,6 +291,9 @@ test('library: connect finds a node by its data directory, its address or the en
   await refused(connect({ url, token: 'wrong' }), 'UNAUTHENTICATED')
   await refused(connect({ url: 'nas:4180', token }), 'INVALID_ARGUMENT')
   await refused(connect({ dataDir, token }), 'INVALID_ARGUMENT')
+  vi.stubEnv('DPS_NODE', '')
+  vi.stubEnv('DPS_PATH', dataDir)
+  await refused(connect(), 'INVALID_ARGUMENT')
 })
 
 test('library: connect times out on an unresponsive node, and leaves no connection open', async () => {

@@ -418,12 +418,6 @@ export class CommandContext {
 
   async #connect(init: ApiClientInit, offline: boolean): Promise<Connection> {
     const { url, token, tls } = init
-    if (this.remote === undefined && this.io.env.DPS_TOKEN) {
-      const advice = offline ? '' : `; to use the token, add --node ${url}`
-      this.noteAsIs(
-        `warning: DPS_TOKEN is ignored, and this command runs with the owner's permissions${advice}`,
-      )
-    }
     this.#token = token
     const checksVersion = init.checksVersion && !this.#acceptsOldNode
     const onStale = this.#onStale(offline)

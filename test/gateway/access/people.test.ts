@@ -400,10 +400,13 @@ test('token: is never silently ignored, and its errors mention tokens', async ()
   const { run, url } = await node()
   const env = { DPS_TOKEN: (await run('token create --read-only')).stdout }
   expect((await run('ls')).stderr).toBe('')
-  expect((await run('ls', { env })).stderr).toContain(`to use the token, add --node ${url}`)
+  for (const argv of ['mkdir /new', 'config set node.name other']) {
+    const stderr = expect.stringContaining('unset DPS_TOKEN')
+    expect(await run(argv, { env }), argv).toMatchObject({ code: 2, stderr })
+  }
+  expect((await run('version', { env })).code).toBe(0)
   const { stderr } = await run(`mkdir /new --node ${url}`, { env })
   expect(stderr).toMatch(/has read-only access.*dps-node token create/s)
-  expect(stderr).not.toContain('is ignored')
   expect((await run(`s3 key create --node ${url}`, { env })).stderr).toContain('or S3 keys')
 })
 
