@@ -1,8 +1,10 @@
-/** Protects the redundancy of files whose content the cluster already has when they are put. */
+/** Protects the redundancy of a put whose path or content the cluster already has. */
 import { DpsError } from '../base/index.js'
 import {
   contentOf,
+  DEFAULT_POLICY,
   describingName,
+  type EntryInfo,
   failuresToleratedOn,
   holdersOf,
   type PutItem,
@@ -17,9 +19,9 @@ import type { HolderChoice } from './holder-choice.js'
 import { drainedError, redundantCopies, type WantedCopies } from './wanted-copies.js'
 
 /**
- * Returns an item that keeps the redundancy of the file at its path, if that has the same content
- * and would get a weaker policy. No earlier version would keep its copies, and most protocols can't
- * ask a person.
+ * Returns an item that keeps the redundancy of the file at its path, if that would get a weaker
+ * policy, because most protocols can't ask a person. Only new content with an explicit policy may
+ * be weaker, since the earlier version then keeps its copies.
  */
 export function keepingPolicy(
   view: View,
@@ -28,10 +30,11 @@ export function keepingPolicy(
 ): PutItem | undefined {
   const { content, place } = item
   if (content.kind !== 'file' || content.policy === SAME_POLICY) return undefined
-  if (contentOf(view, content.fileId) === undefined || !isAtPath(view, item)) return undefined
+  const nodes = holderChoice.countedNodes()
+  if (nodes < 2 || entryAt(view, item)?.kind !== 'file') return undefined
+  if (content.policy !== DEFAULT_POLICY && !isAtPath(view, item)) return undefined
   const before = policiesOf(view)(policyAt(view, place).policy)
   const after = policiesOf(view)(policyOfNew(view, place, content.policy))
-  const nodes = holderChoice.countedNodes()
   if (failuresToleratedOn(nodes, after) >= failuresToleratedOn(nodes, before)) return undefined
   // The put still ends public access.
   const policy = before.announce && !after.announce ? describingName(before) : SAME_POLICY
@@ -67,12 +70,17 @@ export function checkSecondCopy(
 }
 
 /** Checks whether the file at an item's path has the item's content. */
-function isAtPath(view: View, { content, place }: PutItem): boolean {
+function isAtPath(view: View, item: PutItem): boolean {
+  const { content } = item
+  const fileId = entryAt(view, item)?.fileId
+  return content.kind === 'file' && !!fileId && Buffer.compare(fileId, content.fileId) === 0
+}
+
+function entryAt(view: View, { place }: PutItem): EntryInfo | undefined {
   try {
-    const { fileId } = statEntry(view, place)
-    return content.kind === 'file' && !!fileId && Buffer.compare(fileId, content.fileId) === 0
+    return statEntry(view, place)
   } catch (error) {
-    if (error instanceof DpsError) return false
+    if (error instanceof DpsError) return undefined
     throw error
   }
 }

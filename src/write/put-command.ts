@@ -91,7 +91,7 @@ export interface Committed extends EntryChange {
    * that are not files.
    */
   copies: number | undefined
-  /** True if the file had this content already, and did not get the put's weaker policy. */
+  /** True if the path kept its redundancy, and did not get the put's weaker policy. */
   keptPolicy?: boolean
 }
 

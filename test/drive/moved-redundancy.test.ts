@@ -45,6 +45,17 @@ test('a file that is put again keeps its redundancy, but not its public access',
   expect(policyOf('/d/b').policy).toBe('1-copies')
 })
 
+test('new content keeps the redundancy that the replaced file had of its own', async () => {
+  const { node, policyOf } = await drive(2)
+  await putBytes(node, '/films/e', randomBytes(10, 5), { policy: '3-copies' })
+  await putBytes(node, '/films/f', randomBytes(10, 6), { policy: 'public' })
+  await putBytes(node, '/safe/g', randomBytes(10, 7), { policy: '1-copies' })
+  for (const [at, path] of ['/films/e', '/films/f', '/safe/g'].entries()) {
+    await putBytes(node, path, randomBytes(10, 10 + at))
+    expect(policyOf(path).policy, path).toBe('3-copies')
+  }
+})
+
 test('a move that fails, or that loses no copy, leaves the entry without a policy of its own', async () => {
   const { namespace, policyOf } = await drive(2)
   await expect(namespace.move('/a', '/films/missing/a')).rejects.toMatchObject({

@@ -173,7 +173,8 @@ export interface PutOptions
     ExpectedVersion {
   /**
    * Name of the storage policy. If it is omitted or `default`, the file inherits the policy of its
-   * folder. In a public folder, it keeps the own policy of a file that it replaces.
+   * folder. It keeps the own policy of a file that it replaces if that is stronger, or if the
+   * folder is public.
    */
   policy?: string
   /**
