@@ -114,6 +114,20 @@ test.each([{ ignore: ['/work/private'] }, { except: ['work/private'] }])(
   },
 )
 
+test.each([
+  ['work/private', 'work/old', 'work/old'],
+  ['work', 'job', 'job/private'],
+])('sync asks before a local move of %s uploads an excluded folder', async (from, to, exposed) => {
+  const { drive, b } = await syncedPair(peer, { 'work/plan': 'plan' })
+  await b.set({ except: ['work/private'] })
+  b.write({ 'work/private/keys/key': 'secret' })
+  await b.sync()
+  b.move(from, to)
+  for (const isDryRun of [true, false, false])
+    expect((await b.sync({ isDryRun })).halt).toMatchObject({ examples: [exposed] })
+  expect(Object.keys(await drive.tree()).join()).not.toContain('key')
+})
+
 test('a pattern does not strand a folder under its temporary name, but applies to the files in it', () => {
   const filter = new PathFilter('build/', { only: [], except: [] })
   expect(filter.isIgnored('.dps-moving-1f0c99ab-7.build', true)).toBe(false)

@@ -535,6 +535,7 @@ export class SyncEngine {
       }
       if (await transfers.endBeforeScan((item) => scan.hasLeft(item)))
         return await this.#scanLocal(pass, isFirst)
+      await this.#ignoreRules.saveMoved(scan.movedIntoSelection(), options.isDryRun === true)
       scan.apply()
       stale.clear()
       for (const [folder, isDeep] of scan.again) stale.set(folder, isDeep)

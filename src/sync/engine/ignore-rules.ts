@@ -4,7 +4,8 @@
  *
  * Before sync changes `.dpsignore` or moves a folder, the patterns that would stop matching are
  * saved as *former* patterns. A new local entry that matches only former patterns is *exposed*, and
- * the pair asks for confirmation before uploading it.
+ * the pair asks for confirmation before uploading it. So is an unselected folder that the user has
+ * moved into the selection.
  *
  * Former patterns are stored in the local folder, so that they survive the loss of the pair's
  * database. This computer's own patterns are saved there in advance, because its settings can be
@@ -114,6 +115,13 @@ export class IgnoreRules {
         for (const name of disk.names(from + ending)) endings.push(`${ending}/${name}`)
     }
     await this.#save([...former.map(({ lines }) => lines), patterns])
+  }
+
+  /** Saves former ignore patterns for the new paths of excluded folders that the user has moved. */
+  async saveMoved(paths: readonly string[], isDryRun: boolean): Promise<void> {
+    if (paths.length === 0) return
+    const former = (await this.#former()).map(({ lines }) => lines)
+    await this.#save([...former, paths.map(withoutInterimNames).map(patternOfPath)], isDryRun)
   }
 
   /**

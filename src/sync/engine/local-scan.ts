@@ -545,6 +545,20 @@ export class LocalScan {
   }
 
   /**
+   * Returns the new paths of the unselected folders that have moved into the selection. Call it
+   * before {@link apply}.
+   */
+  movedIntoSelection(): string[] {
+    const { tree, filter } = this.#components
+    const wasUnselected = (item: SyncItem | undefined) =>
+      !!item?.folder && !!item.local && !filter.isSelected(tree.pathOf(item, 'local'))
+    const moved = new Set(
+      this.#arrivals.filter(({ item, path }) => wasUnselected(item) && filter.isSelected(path)),
+    )
+    return [...moved].flatMap(({ above, path }) => (moved.has(above as Arrival) ? [] : path))
+  }
+
+  /**
    * Commits the scan by moving, adding and dropping items in the tree. This consumes the collected
    * entries.
    */

@@ -30,7 +30,7 @@ export type Halt =
   | {
       /**
        * Sync would upload entries that this computer used to ignore, because of a change on another
-       * computer or because this computer's settings were lost.
+       * computer, a move of an unselected folder, or the loss of this computer's settings.
        */
       cause: 'unignored'
       entries: number
