@@ -78,12 +78,16 @@ function withVault(given: Partial<VaultState> = {}, { isOverflow = false } = {})
   return { state, vault: vaultNamed(state, 'v') }
 }
 
-test("a vault's folders follow their moves, unless the settings can't express the result", () => {
+test("only a vault's exclusions follow their folders, unless the settings can't express the result", () => {
   const { state, vault } = withVault()
   const long = Array.from({ length: 70 }, () => 'x'.repeat(250)).join('/')
   for (const path of ['/a/skip', '/b', `/${long}`])
     state.run({ type: 'mkdir', place: place(path), attributes: ATTRIBUTES, parents: true })
-  const settings = { ...vault.settings, paths: ['/a', '/b'], excludedPaths: ['/a/skip'] }
+  const settings = {
+    ...vault.settings,
+    paths: ['/a', '/b', '/gone/in'],
+    excludedPaths: ['/a/skip'],
+  }
   state.run({ type: 'putVault', id: 'id', formerId: 'id', name: 'v', writer: 'a', settings })
   const after = (from: string, to: string, commandVersion = 2) => {
     const command = {
@@ -99,12 +103,12 @@ test("a vault's folders follow their moves, unless the settings can't express th
     return vaultNamed(view, 'v')
   }
   // The new fencing token aborts a running backup.
-  const moved = { paths: ['/b', '/c'], excludedPaths: ['/c/skip'] }
+  const moved = { paths: settings.paths, excludedPaths: ['/c/skip'] }
   expect(after('/a', '/c')).toMatchObject({ settings: moved, turn: 99 })
   expect(after('/a/skip', '/b/own').settings.excludedPaths).toEqual(['/b/own'])
   expect(after('/a', '/c', 1), 'old logs replay as before').toEqual(vaultNamed(state, 'v'))
-  expect(() => after('/b', '/a/skip/b')).toThrow('both back up and exclude')
-  expect(() => after('/b', `/${long}/b`)).toThrow('too long')
+  expect(() => after('/a/skip', '/gone')).toThrow('both back up and exclude')
+  expect(() => after('/a/skip', `/${long}/b`)).toThrow('too long')
 })
 
 test('a replaced writer cannot retire or offload anything', () => {

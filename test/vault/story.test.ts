@@ -158,8 +158,7 @@ test('a vault for selected folders gets files moved into them, and reports when 
   expect((await home.restore('/files/other')).stderr).toContain('only covers /files/in')
   expect(home.storedBytes()).toBeLessThan(2 * MIB)
 
-  await home.ok('cp -r /files/in /files/renamed')
-  await home.ok('rm -r /files/in')
+  await home.ok('mv /files/in /files/renamed')
   expect(await home.run('vault run')).toMatchObject({
     code: 3,
     stdout: expect.stringContaining('/files/in: this folder no longer exists'),

@@ -40,7 +40,7 @@ function withRightsCheck(handler: AnyHandler): AnyHandler {
   }
 }
 
-/** Wraps a handler so that permissions, links and vaults follow the folders that its command moves. */
+/** Wraps a handler so that permissions, links and exclusions follow the folders that its command moves. */
 function withFollowers(handler: AnyHandler): AnyHandler {
   return {
     ...handler,

@@ -1,4 +1,9 @@
-/** Keeps a vault's included and excluded folders attached to them when they move. Pure. */
+/**
+ * Keeps a vault's exclusions attached to their folders when those move. Pure.
+ *
+ * The paths that it backs up stay as they are. Otherwise `mv data data.old; mkdir data` would silently
+ * end the backup of `data`, whereas a path that no longer exists is reported.
+ */
 
 import { DpsError, isWithin } from '../../base/index.js'
 import { listVaults } from '../contents/index.js'
@@ -7,7 +12,7 @@ import type { ApplyContext } from '../state-machine/index.js'
 import { SETTINGS_CHARS_MAX, saveVault } from './records.js'
 
 /**
- * Rewrites the paths in the vaults' settings if the current command has moved a folder. Like any
+ * Rewrites the vaults' excluded paths if the current command has moved a folder. Like any
  * change of the settings, this aborts the writer's task, which would apply them to an older state.
  *
  * @throws FAILED_PRECONDITION if a vault's settings can't follow the folder
@@ -22,10 +27,10 @@ export function followMoves({ view, index: turn, commandVersion }: ApplyContext)
     [...new Set(paths.map((path) => (isMoved(path) ? to + path.slice(from.length) : path)))].sort()
   for (const vault of listVaults(view)) {
     const { paths, excludedPaths = [] } = vault.settings
-    if (![...paths, ...excludedPaths].some(isMoved)) continue
+    if (!excludedPaths.some(isMoved)) continue
     if (statEntry(view, placeOf(to)).kind !== 'directory') return
-    const scope = { paths: moved(paths), excludedPaths: moved(excludedPaths) }
-    if (scope.paths.some((path) => scope.excludedPaths.some((other) => isWithin(path, other))))
+    const scope = { paths, excludedPaths: moved(excludedPaths) }
+    if (paths.some((path) => scope.excludedPaths.some((other) => isWithin(path, other))))
       throw refusal('a vault would both back up and exclude the same folder')
     if (JSON.stringify(scope).length > SETTINGS_CHARS_MAX)
       throw refusal("the new path is too long for a vault's settings")
