@@ -79,7 +79,8 @@ const COMMAND_OR_NAME = new RegExp(
  * Matches the phrases that introduce a command to be run on another machine, such as "ask a member
  * …: ", "run on nas: " and "create one there: ".
  */
-const ELSEWHERE = /^(ask|on) |\b(run|do) on |on another member: |\bthere( with)?: /
+const ELSEWHERE =
+  /^(ask|on) |\b(run|do) on |\bon (a|another|that) (member|machine|node)\b[^:,]*: |\bthere( with)?: /
 
 /** Extracts the commands from a text and returns them without the leading `dps-node`. */
 export function commandsIn(text: string): string[] {

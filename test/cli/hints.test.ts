@@ -39,6 +39,10 @@ test.each([
   ['on the other node: dps-node id', 'on the other node: dps-node id'],
   ['run on nas: dps-node status', 'run on nas: dps-node status'],
   ['free space, or run there: dps-node gc', 'free space, or run there: dps-node gc'],
+  ...['a machine that hosts the drive', 'a member', 'that node'].map((place): [string, string] => {
+    const hint = `create one on ${place} with: dps-node device invite --path FOLDER`
+    return [hint, hint]
+  }),
   ['ask Ann; see: dps-node id', 'ask Ann; see: dps-node id --data-dir /srv/a'],
   // Names of files.
   ['write to: dps-node.txt', 'write to: dps-node.txt'],
