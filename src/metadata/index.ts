@@ -29,6 +29,7 @@ export type { NodeKind, NodeRecord, PosixAttributes } from '../wire/state/types.
 export {
   AccessDirectory,
   AuthorityStore,
+  type S3Key,
   S3Keys,
   type S3KeyWithSecret,
   SyncQuestions,

@@ -321,15 +321,14 @@ async function confirmWidening(
   throw new DpsError('CANCELLED', 'nothing was changed')
 }
 
-function kindOf({ share, isDevice }: Token): string {
+function kindOf({ share, isDevice, isS3Key }: Token): string {
+  if (isS3Key) return 's3-key'
   return share ? 'link' : isDevice ? 'device' : 'token'
 }
 
-/** Lists the tokens, devices and links that a command has revoked. */
+/** Lists the tokens, devices, links and S3 keys that a command has revoked. */
 function listRevoked(context: CommandContext, revoked: readonly Token[]): void {
-  context.line(
-    `revoked ${plural(revoked.length, 'token, device or link', 'tokens, devices and links')}`,
-  )
+  context.line(`revoked ${plural(revoked.length, 'credential')}`)
   const rowOf = (token: Token) => [
     `  ${kindOf(token)}`,
     token.id,

@@ -97,10 +97,10 @@ export function addAccessCommands({ program, act, leaf, group }: Build): void {
       .addOption(userQuota())
       .option(
         '--new-password',
-        "generate and print a new password, and revoke the user's logins, tokens, devices and links",
+        "generate and print a new password, and revoke the user's logins and other credentials",
       )
       .option('--password-stdin', 'read the new password from stdin')
-      .option('--keep-tokens', "keep the user's tokens, devices and links despite a new password")
+      .option('--keep-tokens', 'keep tokens, devices, links and S3 keys despite a new password')
       .addOption(
         new Option('--end-tokens', 'revoke them without changing the password').conflicts(
           'keepTokens',

@@ -31,15 +31,16 @@ import { hashPassword, newPassword } from '../access/passwords.js'
 import { authorise, EVERYTHING, type Principal, roleOf, writeScopeOf } from '../access/principal.js'
 import { checkMayGrant, newToken } from '../access/principals.js'
 import type { AuditLog } from '../audit/audit-log.js'
-import type { UserControl, WebControl } from '../services.js'
+import type { S3KeyControl, UserControl, WebControl } from '../services.js'
 import { type AccountMethodsComponents, accountMethods } from './account-methods.js'
-import type { ServiceOptions } from './api-call.js'
+import type { ApiCall, ServiceOptions } from './api-call.js'
 import { checkDefaultScope, withOwnStart } from './credential-scope.js'
 import { checkFolders, createFolders, type FolderMaker, surveyFolders } from './granted-folders.js'
 import { noPaths, type ServiceMethods } from './methods.js'
 import {
   ownTokens,
   readOnlyPathsOf,
+  revokeS3KeysOf,
   revokeTokensOf,
   suspendedPathsOf,
   withDescendants,
@@ -50,6 +51,7 @@ import { LISTING_SIZE, SCRYPT_SIZE } from './sizes.js'
 export interface AccessServiceComponents extends AccountMethodsComponents {
   clock?: Clock
   namespace: FolderMaker
+  s3Keys: Pick<S3KeyControl, 'list' | 'remove'>
   sessions: Pick<BrowserSessions, 'login' | 'list' | 'end'>
   audit?: Pick<AuditLog, 'list'>
   webAddress: Pick<WebControl, 'status'>
@@ -85,6 +87,7 @@ export function accessService(
     people,
     limits,
     namespace,
+    s3Keys,
     audit,
     webAddress,
     memberUrl,
@@ -103,6 +106,14 @@ export function accessService(
     if (url === undefined) return own
     return { url, ca: '', otherUrls: [], isPublicUrl: true, isLan: own?.isLan ?? false }
   }
+  /** Revokes a user's tokens, devices, links and S3 keys, and returns them. */
+  const revokeCredentials = async (user: string, call: ApiCall): Promise<Init<Token>[]> => [
+    ...(await revokeTokensOf(user, people, call)).map((token) => tokenToWire(token, people)),
+    ...(await revokeS3KeysOf(user, s3Keys, call)).map(({ id, path, readOnly, createdAtMs }) => {
+      const role: Role = readOnly ? 'reader' : 'writer'
+      return { id, user, role, paths: [path], createdAtMs, isS3Key: true }
+    }),
+  ]
   return {
     ...accountMethods({ sessions, people, limits }),
     webLogin: {
@@ -189,7 +200,7 @@ export function accessService(
         const isSelf = name === call.principal.user
         // Somebody who knew the old password may have left a token, a device or a link.
         const isReset = password !== '' && !isNew && !isSelf && !request.keepTokens
-        const revoked = request.endTokens || isReset ? await revokeTokensOf(name, people, call) : []
+        const revoked = request.endTokens || isReset ? await revokeCredentials(name, call) : []
         await createFolders(
           namespace,
           createdFolders,
@@ -200,7 +211,7 @@ export function accessService(
           ...(user && { user: userToWire(user, people) }),
           ...(request.newPassword && { password }),
           endedTokens: revoked.length,
-          revoked: revoked.map((token) => tokenToWire(token, people)),
+          revoked,
           createdFolders,
           ...remote(),
         }
@@ -211,8 +222,8 @@ export function accessService(
       async run({ name }, call) {
         call.outlivesRights = true
         await people.change({ type: 'removeUser', name }, call.options)
-        // The user's tokens no longer work, but would still be listed and counted.
-        await revokeTokensOf(name, people, call)
+        // The user's credentials no longer work, but would still be listed and counted.
+        await revokeCredentials(name, call)
         return {}
       },
     },

@@ -1,8 +1,9 @@
 /** Determines which tokens and links a caller may view, change and revoke. */
 
-import { type AccessToken, limitedBy } from '../../metadata/index.js'
+import { toDpsError } from '../../base/index.js'
+import { type AccessToken, limitedBy, type S3Key } from '../../metadata/index.js'
 import { canSee, type Principal } from '../access/principal.js'
-import type { UserControl } from '../services.js'
+import type { S3KeyControl, UserControl } from '../services.js'
 import type { ApiCall } from './api-call.js'
 
 /**
@@ -108,4 +109,21 @@ export async function revokeTokensOf(
   // revoked it.
   await people.revoke([...ids], { signal, actor })
   return tokens.filter(({ id }) => ids.has(id))
+}
+
+/** Revokes the S3 keys that were created for a user, and returns them. */
+export async function revokeS3KeysOf(
+  user: string,
+  s3Keys: Pick<S3KeyControl, 'list' | 'remove'>,
+  { options: { signal, actor } }: ApiCall,
+): Promise<S3Key[]> {
+  // As in `revokeTokensOf`, the caller's credential may no longer be valid.
+  const options = { signal, actor }
+  const keys = (await s3Keys.list(options)).filter((key) => key.user === user)
+  for (const { id } of keys) {
+    await s3Keys.remove(id, options).catch((error) => {
+      if (toDpsError(error).code !== 'NOT_FOUND') throw error
+    })
+  }
+  return keys
 }

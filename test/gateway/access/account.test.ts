@@ -170,7 +170,7 @@ test('a reset with --keep-tokens leaves them until --end-tokens, and a new user 
   const run = (argv: string) => cli(['--data-dir', peer.dataDir, ...argv.split(' ')])
   const changed = await run('user set mira --new-password --keep-tokens')
   expect(await access.whoAmI({})).toMatchObject({ user: 'mira' })
-  expect((await run('user set mira --end-tokens')).stdout).toContain('revoked 1 token')
+  expect((await run('user set mira --end-tokens')).stdout).toContain('revoked 1 credential')
   await expect(access.whoAmI({})).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
 
   const old = await browserAt(peer, /password: (.*)/.exec(changed.stdout)![1])

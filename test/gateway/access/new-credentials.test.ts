@@ -119,11 +119,27 @@ test("an admin's reset lists and revokes tokens, devices and links, and one's ow
   expect(await ids()).toHaveLength(5)
 
   const { stdout } = await run('user set mira --new-password')
-  expect(stdout).toContain('revoked 4 tokens, devices and links')
+  expect(stdout).toContain('revoked 4 credentials')
   for (const line of [/token +\w+ +planted/, /device +\w+ +invited/, /link +\w+ +\/mira/])
     expect(stdout).toMatch(line)
   expect(await ids()).toEqual([other!.id])
   await expect(phone.access.whoAmI({})).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+})
+
+test("a reset, --end-tokens and user rm revoke the user's S3 keys, and no others", async () => {
+  const { owner, run, addMira } = await drive()
+  await addMira()
+  const other = await owner.s3.createKey({ path: '/mira' })
+  for (const command of ['set mira --new-password', 'set mira --end-tokens', 'rm mira']) {
+    const key = await owner.s3.createKey({ user: 'mira' })
+    const read = async () => (await new S3Client(key).send('GET', '/mira/diary.txt')).status
+    await owner.access.setUser({ name: 'mira', newPassword: true, keepTokens: true })
+    expect(await read()).toBe(200)
+    const { stdout } = await run(`user ${command}`)
+    expect(await read(), command).toBe(403)
+    if (command !== 'rm mira') expect(stdout).toMatch(new RegExp(`s3-key +${key.id}`))
+    expect((await owner.s3.listKeys({})).keys.map(({ id }) => id)).toEqual([other.id])
+  }
 })
 
 test('with members at feature level 4, only a credential that they can enforce is proposed', () => {

@@ -1,5 +1,7 @@
 /** API calls for users, guest links and the audit log. */
+
 import type { Folders } from '../../../src/base/write-scope'
+import { listTokensOf } from './account'
 import type { RequestOf, ResponseOf } from './messages'
 import { call } from './rpc'
 
@@ -159,6 +161,24 @@ export async function listPrograms(options: Options): Promise<Program[]> {
       .map(({ id, path, readOnly }): Program => {
         return { id, kind: 'S3 key', name: id, role: readOnly ? 'reader' : 'writer', paths: [path] }
       }),
+  ]
+}
+
+export type UserCredential = Record<'id' | 'kind' | 'name', string>
+
+/** Lists a user's tokens, devices, links and S3 keys. Requires the admin role. */
+export async function listCredentialsOf(user: string): Promise<UserCredential[]> {
+  const [tokens, { keys }] = await Promise.all([
+    listTokensOf(user, {}),
+    call('S3Service/ListKeys', {}),
+  ])
+  return [
+    ...tokens.map(({ id, share, isDevice, label, paths }) => ({
+      id,
+      kind: share ? 'Link' : isDevice ? 'Device' : 'Token',
+      name: label || paths.join(', '),
+    })),
+    ...keys.filter((key) => key.user === user).map(({ id }) => ({ id, kind: 'S3 key', name: id })),
   ]
 }
 

@@ -1,27 +1,26 @@
 /** The button with which an admin resets a person's password. */
 import { useState } from 'react'
-import { listTokensOf, type Token } from '../api/account'
-import { setUser, type User } from '../api/people'
+import { listCredentialsOf, setUser, type User, type UserCredential } from '../api/people'
 import { report } from '../state/actions'
 import { displayNameOf, person } from '../state/person'
 import { MessageBox } from '../ui/message-box'
 import type { NewLogin } from './invitation'
 
 /**
- * Generates a new password. That revokes another person's tokens, devices and links, so it first
- * lists them and lets the admin keep them.
+ * Generates a new password. That revokes another person's tokens, devices, links and S3 keys, so it
+ * first lists them and lets the admin keep them.
  */
 export function PasswordReset({ user, onLogin }: { user: User; onLogin(login: NewLogin): void }) {
   const { name, displayName } = user
   const title = `Reset ${displayNameOf(user)}’s password`
-  const [tokens, setTokens] = useState<Token[]>([])
+  const [tokens, setTokens] = useState<UserCredential[]>([])
   const reset = async (keepTokens: boolean) => {
     const answer = await setUser({ name, newPassword: true, keepTokens })
     setTokens([])
     onLogin({ ...answer, name, displayName })
   }
   const start = async () => {
-    const found = name === person.value.user ? [] : await listTokensOf(name, {})
+    const found = name === person.value.user ? [] : await listCredentialsOf(name)
     if (found.length === 0) await reset(false)
     else setTokens(found)
   }
@@ -34,12 +33,12 @@ export function PasswordReset({ user, onLogin }: { user: User; onLogin(login: Ne
         <div className="ask-first">
           <h2>{title}?</h2>
           <p className="muted">
-            These will be revoked, because someone who knew the old password may have created them:
+            These will be revoked, because someone who knew the old password may have obtained them:
           </p>
           <ul>
-            {tokens.map(({ id, share, isDevice, label, paths }) => (
+            {tokens.map(({ id, kind, name }) => (
               <li key={id}>
-                {share ? 'Link' : isDevice ? 'Device' : 'Token'} {label || paths.join(', ')}
+                {kind} {name}
               </li>
             ))}
           </ul>
