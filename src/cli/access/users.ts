@@ -9,6 +9,7 @@ import {
   type FolderEdit,
   type Folders,
   isWidening,
+  isWithin,
   ownFolderOf,
   type PathAccess,
   plural,
@@ -271,7 +272,9 @@ function wantedFolders(
 }
 
 /**
- * Keeps a new user from getting an existing folder by default, such as that of a removed namesake.
+ * Keeps a new user from getting an existing folder by default, such as that of a removed namesake,
+ * or one for which an S3 key was made. Unlike a token's folder, a key's need not exist yet.
+ *
  * @throws ALREADY_EXISTS
  */
 async function checkOwnFolderIsNew(
@@ -285,12 +288,27 @@ async function checkOwnFolderIsNew(
   try {
     await client.namespace.statPath({ path }, { signal: context.signal })
   } catch (error) {
-    if (toDpsError(error).code === 'NOT_FOUND') return
-    throw error
+    const { code, reason } = toDpsError(error)
+    if (code !== 'NOT_FOUND') throw error
+    if (reason !== 'IS_BUCKET') return checkHasNoKey(context, name, path)
   }
   throw new DpsError('ALREADY_EXISTS', `${shown(path)} already exists, so ${name} was not added`, {
     hint: `choose another folder, or give ${name} the files in this one with: --path ${shellWord(path)}`,
   })
+}
+
+async function checkHasNoKey(context: CommandContext, name: string, path: string): Promise<void> {
+  const { client } = await context.running()
+  const { keys } = await client.s3.listKeys({}, { signal: context.signal })
+  const key = keys.find((each) => !each.isSuspended && isWithin(each.path, path))
+  if (key === undefined) return
+  throw new DpsError(
+    'ALREADY_EXISTS',
+    `the S3 key ${key.id} has access to ${shown(key.path)}, so ${name} was not added`,
+    {
+      hint: `choose another folder, or let the key reach ${name}'s files with: --path ${shellWord(path)}`,
+    },
+  )
 }
 
 const ACCESS_TEXTS: Readonly<Record<PathAccess, string>> = {

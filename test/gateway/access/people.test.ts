@@ -94,6 +94,20 @@ test('user add grants an existing folder only if --path names it', async () => {
   expect((await run('user add photos')).stderr).not.toContain('--path')
 })
 
+test("user add doesn't default to the folder of an S3 key or a bucket", async () => {
+  const { run, client } = await node()
+  const key = await client.s3.createKey({ path: '/backups' })
+  await client.s3.createKey({ path: '/logs/today' })
+  expect((await run('user add backups')).stderr).toContain(`the S3 key ${key.id}`)
+  expect((await run('user add logs')).stderr).toContain('the S3 key')
+  expect((await new S3Client(key).send('PUT', '/backups')).status).toBe(200)
+  await client.s3.removeKey({ id: key.id })
+  expect((await run('user add backups')).stderr).toContain('/backups already exists')
+  expect((await run('user ls')).stdout).toBe('')
+  await client.s3.createKey({ path: '/' })
+  expect((await run('user add log')).code).toBe(0)
+})
+
 test('user set changes only what it names, and asks before it widens access', async () => {
   const { run, client } = await node()
   const rowAfter = async (argv: string) => (await run(argv)).stdout.split('\n')[0]
