@@ -121,6 +121,7 @@ export {
   policyNamed,
   policyUses,
   privateCounterpart,
+  privateTwin,
   storedPolicies,
   unknownPolicy,
 } from './policies.js'

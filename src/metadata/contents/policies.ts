@@ -95,6 +95,12 @@ export function privateCounterpart(state: Getter, name: string): string {
   return describedPolicy(described) ? described : 'default'
 }
 
+/** Returns a private policy with the redundancy of this one, for use inside a public folder. */
+export function privateTwin(state: Getter, name: string): string {
+  const described = describingName(policiesOf(state)(name))
+  return describedPolicy(described) ? described : '9-copies'
+}
+
 /** Returns the self-describing name, such as `2-copies` or `4+2`, of a policy's redundancy. */
 export function describingName({ needed, shards }: Pick<Policy, 'needed' | 'shards'>): string {
   return needed === 1 ? `${shards}-copies` : `${needed}+${shards - needed}`

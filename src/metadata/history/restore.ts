@@ -4,11 +4,13 @@
  */
 import type { AbortOptions } from '../../base/index.js'
 import type { Metadata } from '../client/index.js'
+import { isPublicPolicy, privateTwin } from '../contents/index.js'
 import {
   checkVersion,
   DEFAULT_POLICY,
   type DirectoryId,
   type EntryInfo,
+  folderPolicy,
   isInScope,
   listEntries,
   ownPolicy,
@@ -158,7 +160,8 @@ export async function restoreEntry(
         ? { directoryId: folder, names: [name] }
         : { directoryId: ROOT_DIRECTORY, names }
       ids.set(place, info.id)
-      const item: PutItem = { place, content: contentOf(info), attributes: info.attributes }
+      const content = contentOf(info, policyOf(source, info, folder))
+      const item: PutItem = { place, content, attributes: info.attributes }
       if (version === undefined || info.kind === 'directory') {
         await batch.add(item)
         continue
@@ -252,15 +255,19 @@ function isSameEntry(now: View, folder: DirectoryId, { name, ...info }: EntryInf
   return isSame && Buffer.compare(entry.fileId, info.fileId!) === 0
 }
 
-function contentOf(info: EntryInfo): PutContent {
+/** Returns the policy to restore a file with. A version that was private inherits no public one. */
+function policyOf({ past, now }: RestoreSource, info: EntryInfo, folder?: DirectoryId): string {
+  const own = ownPolicy(info) || DEFAULT_POLICY
+  if (own !== DEFAULT_POLICY || folder === undefined) return own
+  const { policy } = folderPolicy(now, folder)
+  const wouldPublish = isPublicPolicy(now, policy) && !isPublicPolicy(past, info.policy || own)
+  return wouldPublish ? privateTwin(now, policy) : own
+}
+
+function contentOf(info: EntryInfo, policy: string): PutContent {
   const { kind, fileId, sizeBytes, target = '', details, sha256 } = info
   if (fileId !== undefined) {
-    const file = {
-      kind: 'file' as const,
-      fileId,
-      sizeBytes,
-      policy: ownPolicy(info) || DEFAULT_POLICY,
-    }
+    const file = { kind: 'file' as const, fileId, sizeBytes, policy }
     return { ...file, ...(details && { details }), ...(sha256 && { sha256 }) }
   }
   return kind === 'symlink' ? { kind, target } : { kind: 'directory' }

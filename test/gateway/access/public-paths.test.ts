@@ -159,7 +159,7 @@ test('a public policy follows moves and copies by an admin, but not by a device'
   )
 })
 
-test('a folder that is removed from a public one is private until it is restored', async () => {
+test('a folder that is removed from a public one stays private until it is published again', async () => {
   const { owner } = await drive()
   const { namespace, content, versions } = owner.client
   const path = '/web/site/drafts'
@@ -174,7 +174,50 @@ test('a folder that is removed from a public one is private until it is restored
   await namespace.removePath({ path, recursive: true })
   await eventually('it is private', isPrivate)
   await versions.restore({ path })
+  expect(await owner.policyAt(path)).toBe('3-copies')
+  expect(await isPrivate()).toBe(true)
+  await owner.apply(path, 'public')
   await eventually('it is public', async () => !(await isPrivate()))
+})
+
+test.for(['restore', 'undo', 'history restore'])(
+  '%s publishes nothing in a folder that has become public',
+  async (command) => {
+    const { owner, dataDir } = await drive()
+    const run = async (...args: string[]) => {
+      const result = await cli([...args, '--data-dir', dataDir])
+      expect(result.code, result.stderr).toBe(0)
+      return result
+    }
+    const paths = ['/docs/file', '/docs/sub/file', '/docs/edited', '/web/site/index']
+    await run('mkdir', '/docs/sub')
+    for (const path of paths) await owner.put(path, `old ${path}`)
+    await run('history', 'seal')
+    const sealedAt = new Date().toISOString()
+    const removed = ['/docs/file', '/docs/sub', '/web/site/index']
+    await owner.put('/docs/edited', 'new')
+    for (const path of removed) await run('rm', '-r', path)
+    await owner.apply('/docs', 'public')
+    if (command === 'undo') await run('undo', '--since', sealedAt)
+    else if (command === 'restore') {
+      for (const path of removed) await run('restore', path)
+      const { stderr } = await run('versions', '/docs/edited')
+      await run('restore', '/docs/edited', /restore \S+ (\d+)/.exec(stderr)![1]!)
+    } else for (const path of ['/docs', '/web']) await run('history', 'restore', sealedAt, path)
+    for (const path of paths) {
+      expect(await owner.send('GET', `/v1/files${path}`, '')).toBe(`old ${path}`)
+      await expect.poll(() => owner.policyAt(path), { message: path }).toBe('3-copies')
+    }
+  },
+)
+
+test('a public version that is restored over a public file stays public', async () => {
+  const { owner, dataDir } = await drive()
+  const path = '/web/site/index'
+  await owner.put(path, 'new')
+  expect((await cli(['undo', '--data-dir', dataDir])).code).toBe(0)
+  expect(await owner.send('GET', `/v1/files${path}`, '')).toBe(`/v1/files${path}`)
+  expect(await owner.policyAt(path)).toBe('public')
 })
 
 test('neither a device nor its tokens can leave a rule that endangers files saved later', async () => {

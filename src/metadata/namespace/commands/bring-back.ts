@@ -63,6 +63,9 @@ function bringBackItem(tx: NamespaceTransaction, item: PutItem, by: string): Ent
   if (content.kind === 'directory') {
     if (replaced && entry.kind !== 'directory') throw notDirectory(tx, place)
     const id = entry?.directoryId ?? makeDirectory(tx, directoryId, name, attributes)
+    if (!replaced && tx.commandVersion >= 2) {
+      tx.policies.keptUnpublished({ kind: 'directory', directoryId: id }, spot)
+    }
     return { version, directoryId: id, replaced }
   }
   if (entry?.kind === 'directory') throw isDirectoryError(tx, place)
@@ -84,7 +87,9 @@ function bringBackItem(tx: NamespaceTransaction, item: PutItem, by: string): Ent
       ...(details && { details }),
       origin: originOf(tx, by),
     }
-    const admitted = tx.commandVersion >= 2 ? withoutPublicAccess(tx, restored, spot) : restored
+    // The proposer names a private policy for a version that was private.
+    const admitted =
+      tx.commandVersion >= 2 ? withoutPublicAccess(tx, restored, spot, true) : restored
     tx.setEntry(directoryId, name, admitted)
   }
   disposeEntry(tx, spot, { by, isReplaced: true })

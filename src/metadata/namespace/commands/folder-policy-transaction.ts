@@ -8,6 +8,7 @@ import {
   type LedgerTransaction,
   pastPolicy,
   privateCounterpart,
+  privateTwin,
   unknownPolicy,
 } from '../../contents/index.js'
 import type { RecordTransaction } from '../../state-machine/index.js'
@@ -183,6 +184,20 @@ export class FolderPolicyTransaction {
     if (isPrivate(entry) || !isPrivate(replaced)) return entry
     if (!this.#isPublic(this.nearest(directoryId).policy)) return entry
     return this.changed(entry, replaced.policy, false)
+  }
+
+  /**
+   * Returns the entry to store when it returns to `target`. In a public folder, a file or folder gets
+   * a private policy of its own, so that it doesn't inherit the public one.
+   */
+  keptUnpublished(entry: NamespaceEntry, target: Spot): NamespaceEntry {
+    const { policy } = this.nearest(target.directoryId)
+    if (!this.#isPublic(policy)) return entry
+    const twin = privateTwin(this.#init.ledger.view, policy)
+    if (entry.kind === 'directory' && !this.hasOwn(entry.directoryId)) {
+      this.set(entry.directoryId, twin)
+    }
+    return entry.kind === 'file' && inheritsPolicy(entry) ? this.changed(entry, twin, false) : entry
   }
 
   /** Updates the index of public files. Must be called whenever an entry is set or removed. */

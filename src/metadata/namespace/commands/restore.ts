@@ -8,6 +8,7 @@ import type {
   Place,
   RestoreItem,
 } from '../../../wire/state/types.js'
+import { isPublicPolicy } from '../../contents/index.js'
 import { stateError } from '../../state-machine/index.js'
 import { namesInPath } from '../bucket-names.js'
 import { publicMarkOf, withoutPublicMark } from '../codec.js'
@@ -94,7 +95,8 @@ export function restoreItem(tx: NamespaceTransaction, item: RestoreItem, by: Aut
   if (owedMs === 0 || past.entry.kind === 'directory') tx.takePastVersion(item.past)
   else if (past.entry.kind === 'file') tx.referAsPast(tx.referCopy(past.entry))
   const entry = entryOf(tx, past, spot.entry)
-  const admitted = tx.commandVersion >= 3 ? withoutPublicAccess(tx, entry, spot) : entry
+  const wasPublic = entry.kind === 'file' && isPublicPolicy(tx.ledger.view, entry.policy)
+  const admitted = tx.commandVersion >= 3 ? withoutPublicAccess(tx, entry, spot, wasPublic) : entry
   tx.setEntry(spot.directoryId, spot.name, admitted)
   if (past.entry.kind === 'directory') {
     tx.reattach(past.entry.directoryId, { parentId: spot.directoryId, name: spot.name })
@@ -110,14 +112,19 @@ export function restoreItem(tx: NamespaceTransaction, item: RestoreItem, by: Aut
 /**
  * Returns a restored entry without the public policy or `public-read` ACL that it once had. It keeps
  * what the entry that it replaces has too, because that path has never stopped being public.
+ *
+ * @param mayStayPublic false for a version that was private, which inherits no public policy even then
  */
 export function withoutPublicAccess(
   tx: NamespaceTransaction,
   restored: NamespaceEntry,
   target: Spot,
+  mayStayPublic: boolean,
 ): NamespaceEntry {
   const { entry: replaced } = target
-  const entry = tx.policies.keptPrivate(tx.policies.restored(restored, replaced), target)
+  const kept = tx.policies.keptPrivate(tx.policies.restored(restored, replaced), target)
+  const mayInherit = mayStayPublic && replaced?.kind === 'file'
+  const entry = mayInherit ? kept : tx.policies.keptUnpublished(kept, target)
   if (entry.kind !== 'file' || entry.details === undefined) return entry
   const current = replaced?.kind === 'file' ? replaced.details : undefined
   const isStillPublic = current && publicMarkOf(current) === publicMarkOf(entry.details)
