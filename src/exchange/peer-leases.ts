@@ -8,7 +8,14 @@
  * Finished transactions are looked up only before a garbage collection and when a limit is reached,
  * because keeping a lease a little longer does no harm.
  */
-import { type AbortOptions, type Clock, DpsError, systemClock } from '../base/index.js'
+import {
+  type AbortOptions,
+  type Clock,
+  DiskFullError,
+  DpsError,
+  humanBytes,
+  systemClock,
+} from '../base/index.js'
 import type { ChunkStore, Lease, References } from '../store/index.js'
 
 export interface PeerLeasesComponents {
@@ -30,6 +37,11 @@ export interface PeerLeasesComponents {
    * @default no peer is a member
    */
   isMember?(peer: string): boolean
+  /**
+   * Returns the space, in bytes, above which this node refuses members' new files, or 0 if only its
+   * disks limit them.
+   */
+  capacityBytes?(): number
   /** The clock for lease expiry. Must be the same clock that `references` uses. */
   clock?: Clock
 }
@@ -62,6 +74,11 @@ const MEMBER_TTL_MS = 365 * 24 * TTL_MS
 const TRANSACTIONS_PER_PEER_MAX = 1024
 const FREE_BYTES_MS = 1000
 
+interface LeaseOptions extends AbortOptions {
+  /** Set for a rewrite that frees space, which may exceed the node's capacity. */
+  isRewrite?: boolean
+}
+
 interface PeerTransaction {
   lease: Promise<Lease>
   /** Total size, in bytes, of the chunks that the peer has sent in this transaction. */
@@ -78,7 +95,7 @@ export class PeerLeases {
   /** The open transactions, keyed by peer id and then by transaction name. */
   readonly #peers = new Map<string, Map<string, PeerTransaction>>()
 
-  #free: { bytes: number; atMs: number } | undefined
+  #space: { freeBytes: number; usedBytes: number; atMs: number } | undefined
 
   constructor(components: PeerLeasesComponents, init: PeerLeasesInit = {}) {
     this.#components = components
@@ -97,13 +114,13 @@ export class PeerLeases {
    * of bytes it has sent, including these.
    *
    * @throws RESOURCE_EXHAUSTED if the peer has too many open transactions, or if its transactions
-   *   would use more space than they leave free
+   *   would use more space than they leave free, or if a member would exceed this node's capacity
    */
   async leaseOf(
     peer: string,
     transaction: string,
     sizeBytes: number,
-    options: AbortOptions = {},
+    options: LeaseOptions = {},
   ): Promise<{ lease: Lease; transactionBytes: number }> {
     if ((await this.#refusal(peer, transaction, sizeBytes, options)) !== undefined) {
       await this.releaseEnded(options)
@@ -182,10 +199,19 @@ export class PeerLeases {
     peer: string,
     transaction: string,
     sizeBytes: number,
-    options: AbortOptions,
+    { isRewrite = false, ...options }: LeaseOptions,
   ): Promise<DpsError | undefined> {
     const isMember = this.isMember(peer)
-    const freeBytes = isMember ? Infinity : await this.#freeBytes(options)
+    const capacityBytes = isMember && !isRewrite ? (this.#components.capacityBytes?.() ?? 0) : 0
+    if (
+      capacityBytes > 0 &&
+      (await this.#spaceNow(options)).usedBytes + sizeBytes > capacityBytes
+    ) {
+      return new DiskFullError(`the node is full: its capacity is ${humanBytes(capacityBytes)}`, {
+        hint: 'delete files and empty the trash, or raise its capacity; see: dps-node node ls',
+      })
+    }
+    const freeBytes = isMember ? Infinity : (await this.#spaceNow(options)).freeBytes
     const transactions = this.#transactionsOf(peer)
     if (!transactions.has(transaction) && transactions.size >= this.#transactionsPerPeerMax) {
       const what = `peer ${peer} has ${transactions.size} unfinished transactions on this node`
@@ -205,17 +231,17 @@ export class PeerLeases {
   }
 
   /**
-   * Returns the free disk space in bytes. The value is cached for {@link FREE_BYTES_MS}, because
-   * every message of a transaction needs it.
+   * Returns the free and used disk space. They are cached for {@link FREE_BYTES_MS}, because every
+   * message of a transaction needs them.
    */
-  async #freeBytes(options: AbortOptions): Promise<number> {
+  async #spaceNow(options: AbortOptions): Promise<{ freeBytes: number; usedBytes: number }> {
     const nowMs = this.#clock.monotonicMs()
-    if (this.#free === undefined || nowMs - this.#free.atMs >= FREE_BYTES_MS) {
+    if (this.#space === undefined || nowMs - this.#space.atMs >= FREE_BYTES_MS) {
       const stats = await this.#components.store.stats(options)
-      const bytes = Math.min(stats.freeBytes, stats.capacityBytes - stats.usedBytes)
-      this.#free = { bytes, atMs: nowMs }
+      const freeBytes = Math.min(stats.freeBytes, stats.capacityBytes - stats.usedBytes)
+      this.#space = { freeBytes, usedBytes: stats.usedBytes, atMs: nowMs }
     }
-    return this.#free.bytes
+    return this.#space
   }
 
   #transactionsOf(peer: string): Map<string, PeerTransaction> {

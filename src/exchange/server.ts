@@ -357,6 +357,7 @@ export class ChunkServer implements Part {
     }
     const { lease, transactionBytes } = await leases.leaseOf(peer, request.lease, sizeBytes, {
       signal,
+      isRewrite: request.reserveShare !== undefined,
     })
     const isSmall = transactionBytes <= SMALL_TRANSACTION_BYTES
     // The manifest is always the last block of a file.

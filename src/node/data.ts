@@ -14,6 +14,7 @@ import {
   Reputation,
 } from '../exchange/index.js'
 import { CachedContents } from '../healing/index.js'
+import { overflowVaultOf } from '../metadata/index.js'
 import { Discovery, type Host, IpfsDht, withoutOldPeers } from '../network/index.js'
 import {
   BitswapServer,
@@ -149,6 +150,12 @@ export function dataPlane(environment: Environment, init: DataPlaneInit) {
     ended: paths.endedTransactions,
     caughtUp: paths.caughtUp,
     isMember: (peer) => init.metadataParts.members.isMember(peer),
+    capacityBytes: () => {
+      const given = members.records.find((record) => record.peerId === peerId)?.capacityBytes
+      const state = given ? metadataParts.state() : undefined
+      // With an overflow vault, a full node frees up space.
+      return state && overflowVaultOf(state) === undefined ? given! : 0
+    },
   })
   const parts: Part[] = [
     cache,

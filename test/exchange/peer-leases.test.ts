@@ -28,6 +28,7 @@ async function world() {
         ended,
         clock,
         isMember: (peer) => peer === 'member',
+        capacityBytes: () => world.capacityBytes,
       },
       { ttlMs: HOUR_MS, transactionsPerPeerMax: 2 },
     )
@@ -40,6 +41,7 @@ async function world() {
   const world = {
     ...(await open()),
     nowMs: 1_000_000,
+    capacityBytes: 0,
     ended: new Set<string>(),
     stats: {
       chunks: 0,
@@ -150,4 +152,15 @@ test("transactions of peers: a member's transaction keeps its chunks while its s
   it.ended.add('c/1')
   await it.leases.releaseEnded()
   expect(await it.garbage()).toBe(1)
+})
+
+test("a member can't exceed the node's capacity, except with a rewrite that frees space", async () => {
+  const node = await world()
+  node.capacityBytes = 100
+  node.stats.usedBytes = 90
+  await node.leases.leaseOf('member', 'a', 10)
+  await expect(node.leases.leaseOf('member', 'a', 11)).rejects.toMatchObject({
+    reason: 'DISK_FULL',
+  })
+  await node.leases.leaseOf('member', 'a', 11, { isRewrite: true })
 })
