@@ -303,7 +303,7 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
   }, 240_000)
 
   test('after a spare has taken over, the old server gives the name up', async () => {
-    const { pebble, get, attach } = await internet()
+    const { relay, pebble, get, attach } = await internet()
     const server = await startMachine('server', { env: pebble.env })
     const spare = await startMachine('desktop', { env: pebble.env })
     await spare.ok(['cluster', 'join', await invite(server)])
@@ -311,7 +311,9 @@ describe.skipIf(!hasPebble)('with Pebble', () => {
     await untilOnSpare(server)
     await spare.stop()
     await server.stop()
-    await recover(spare)
+    // Otherwise the relay may get the new secret at once, and never accept the old server.
+    process.kill(relay.pid, 'SIGSTOP')
+    await recover(spare).finally(() => process.kill(relay.pid, 'SIGCONT'))
 
     // It doesn't know yet that it was replaced, and gets the name first.
     await server.start()
