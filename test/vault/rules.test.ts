@@ -103,7 +103,7 @@ test("only a vault's exclusions follow their folders, unless the settings can't 
     return vaultNamed(view, 'v')
   }
   // The new fencing token aborts a running backup.
-  const moved = { paths: settings.paths, excludedPaths: ['/c/skip'] }
+  const moved = { paths: settings.paths, excludedPaths: ['/a/skip', '/c/skip'] }
   expect(after('/a', '/c')).toMatchObject({ settings: moved, turn: 99 })
   expect(after('/a/skip', '/b/own').settings.excludedPaths).toEqual(['/b/own'])
   expect(after('/a', '/c', 1), 'old logs replay as before').toEqual(vaultNamed(state, 'v'))

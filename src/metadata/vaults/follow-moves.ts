@@ -23,13 +23,19 @@ export function followMoves({ view, index: turn, commandVersion }: ApplyContext)
   if (!move) return
   const [from, to] = [withBucket(move.from!), withBucket(move.path)]
   const isMoved = (path: string) => isWithin(path, from)
-  const moved = (paths: readonly string[]) =>
-    [...new Set(paths.map((path) => (isMoved(path) ? to + path.slice(from.length) : path)))].sort()
+  const moved = (path: string) => (isMoved(path) ? to + path.slice(from.length) : path)
   for (const vault of listVaults(view)) {
     const { paths, excludedPaths = [] } = vault.settings
     if (!excludedPaths.some(isMoved)) continue
     if (statEntry(view, placeOf(to)).kind !== 'directory') return
-    const scope = { paths, excludedPaths: moved(excludedPaths) }
+    // The folder that takes over a backed-up path gets that path's exclusions too.
+    const kept = excludedPaths.filter((path) =>
+      paths.some((it) => isMoved(it) && isWithin(path, it)),
+    )
+    const scope = {
+      paths,
+      excludedPaths: [...new Set([...kept, ...excludedPaths.map(moved)])].sort(),
+    }
     if (paths.some((path) => scope.excludedPaths.some((other) => isWithin(path, other))))
       throw refusal('a vault would both back up and exclude the same folder')
     if (JSON.stringify(scope).length > SETTINGS_CHARS_MAX)
